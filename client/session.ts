@@ -1,5 +1,5 @@
 /**
- * Session consistency (rule 6.10). Every fetch carries the session's position, and a replica that
+ * Session consistency (rule follower-reads). Every fetch carries the session's position, and a replica that
  * has not reached it waits or redirects the reader.
  *
  * Invariant: a position never moves to a lower offset. Accepting a lower offset from a later epoch

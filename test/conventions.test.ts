@@ -2,6 +2,7 @@
 import { basename, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { differencesPage, differencesPath } from './compat/differential/differences-page.ts';
+import { mutants } from './faults/mutants/mutants.ts';
 import { projectFileExists, projectFiles, readProjectFile } from './support/repository.ts';
 
 const files = projectFiles();
@@ -74,5 +75,45 @@ describe('documentation', () => {
         .map((target) => `${path}: ${target}`),
     );
     expect(stale).toEqual([]);
+  });
+});
+
+describe('protocol rules', () => {
+  const name = /[a-z0-9]+(?:-[a-z0-9]+)+/g;
+  const namesIn = (path: string, pattern: RegExp): string[] =>
+    (readProjectFile(path).match(pattern) ?? []).flatMap((text) => text.match(name) ?? []);
+  const rules = [
+    ...namesIn('docs/rules.md', /^- \*\*`[^`]+`\*\*/gm),
+    ...namesIn('docs/reference/bad-input.md', /^\| `[^`]+` \|/gm),
+  ];
+
+  it('have unique names', () => {
+    expect(rules).toContain('watermark-never-decreases');
+    expect(rules.filter((rule, index) => rules.indexOf(rule) !== index)).toEqual([]);
+  });
+
+  it('exist wherever code, a test, a mutant or a page cites them', () => {
+    // A list such as "rules a-b, c-d and e-f" may continue on the next line of a comment.
+    const [gap, cited] = [String.raw`\s+(?:(?:\*|//|#)\s+)?`, `\`?${name.source}\`?`];
+    const list = `\\b[Rr]ules?${gap}${cited}(?:(?:,|,?${gap}(?:and|or))${gap}${cited})*`;
+    const citations = new RegExp(list, 'g');
+    const guarantees = /(?<=\| )`[a-z0-9-]+`(?:, `[a-z0-9-]+`)*(?= \|)/g;
+    const texts = files.filter((path) => /\.(proto|txt)$/.test(path));
+    const found = [...sources, ...documents, ...texts].flatMap((path) =>
+      namesIn(path, citations).map((rule) => ({ path, rule })),
+    );
+    for (const rule of namesIn('docs/guarantees.md', guarantees))
+      found.push({ path: 'docs/guarantees.md', rule });
+    for (const { name: path, rule } of mutants) found.push({ path, rule });
+    expect(found.length).toBeGreaterThan(1_000);
+    expect(found.filter(({ rule }) => !rules.includes(rule))).toEqual([]);
+  });
+
+  it('are not cited by the numbers that they once had', () => {
+    const byNumber = /\b[Rr]ules? [BSLF]?\d|\bB[1-6]\.\d/;
+    const citing = [...sources, ...documents].filter((path) =>
+      byNumber.test(readProjectFile(path)),
+    );
+    expect(citing).toEqual([]);
   });
 });

@@ -346,7 +346,7 @@ export class Admission {
 
 /**
  * Counts one call's batches that await acknowledgement. The log owns their bytes, but each pins
- * about 2 KB more until it completes, even after its client has gone (bad-input case F34).
+ * about 2 KB more until it completes, even after its client has gone (bad-input case rule waiting-writes).
  *
  * Only a connection with more than its fair share is paused or rejected, so one client cannot lock
  * out the others. Rejection covers what pausing cannot stop: unary requests and new streams.
@@ -429,8 +429,8 @@ export function checkClientName(
 
 /**
  * Replaces a client's request ID with one that only this principal can produce, for this kind of
- * request (rule S71). Otherwise a principal could suppress another's change by using its ID first,
- * or read its response by repeating the ID.
+ * request (rule request-ids-are-private). Otherwise a principal could suppress another's change by using
+ * its ID first, or read its response by repeating the ID.
  */
 export function scopeRequestId<Request extends { readonly requestId?: string | undefined }>(
   { principal }: Caller,

@@ -129,7 +129,10 @@ export function internalTopicFailure(topic: string): Failure | undefined {
   return createFailure('INVALID_TOPIC', { message });
 }
 
-/** The retriable error for a request that depends on a new leader's high watermark (rule B1.8). */
+/**
+ * The retriable error for a request that depends on a new leader's high watermark
+ * (rule new-leader-withholds-end).
+ */
 export function highWatermarkUnknown(): HighwaterError {
   return new HighwaterError(
     'OFFSET_NOT_AVAILABLE',

@@ -1,6 +1,6 @@
 /**
  * Removes what no recovery point needs: old pages, old copies, and the archives of deleted topics. It
- * works from what it finds in the bucket, so nothing is forgotten in a crash or an outage (L13).
+ * works from what it finds in the bucket, so nothing is forgotten in a crash or an outage (rule bucket-catches-up).
  */
 
 import type { MetadataImage } from '../../proto/metadata/image.ts';

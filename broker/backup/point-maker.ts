@@ -1,5 +1,6 @@
 /**
- * Makes one recovery point. The order of its steps is what keeps a restore from skipping work (S86):
+ * Makes one recovery point. The order of its steps is what keeps a restore from skipping work
+ * (rule restore-skips-no-work):
  *
  * 1. Note where each log starts, so that inputs that are deleted from now on stay in the point.
  * 2. Copy the offsets of groups and the progress of queues, and then the topics that hold progress.

@@ -65,7 +65,7 @@ export async function choosePoint(
   return { entry, isExact: false };
 }
 
-/** Outputs from an older point than the offsets would make consumers skip work (S91). */
+/** Outputs from an older point than the offsets would make consumers skip work (rule restore-from-one-point). */
 function resume(
   catalog: Catalog,
   { name, origin }: ExistingTopic,

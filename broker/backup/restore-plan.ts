@@ -176,7 +176,8 @@ function planTakeover(
 
 /**
  * In the same log, an offset keeps its epoch, by which its consumer notices a truncation. Its metadata
- * may name later records as done, as that of a redrive does, and so goes if they may be gone (S86).
+ * may name later records as done, as that of a redrive does, and so goes if they may be gone
+ * (rule restore-skips-no-work).
  */
 function planOffsets(source: SourceTopic, isSameLog: boolean): OffsetCopy[] {
   const { offsets, logs, partitions, isBehindProgress } = source;

@@ -175,7 +175,7 @@ export async function openSource(
   const topics: SourceTopic[] = [];
   await forEachConcurrent(selected, 8, async (topic) => {
     const { topicId, name, config, defaults } = topic;
-    // Later progress may count work as done whose outputs were never uploaded (S86).
+    // Later progress may count work as done whose outputs were never uploaded (rule restore-skips-no-work).
     const isExact = query.isExact || holdsProgress(name, readTopicSettings(config, defaults));
     const ranges = await findRanges(bucket, point, topic, isExact);
     const { logs, problems } = await openLogs(bucket, topic, ranges, isExact);

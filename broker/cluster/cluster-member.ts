@@ -2,7 +2,7 @@
  * Joins a broker to its cluster and keeps it there. Start-up has four steps:
  *
  * 1. Register with the active controller, which grants a broker epoch.
- * 2. Follow the metadata until it contains that registration (rule B3.12).
+ * 2. Follow the metadata until it contains that registration (rule unfence-when-caught-up).
  * 3. Open the local replicas.
  * 4. Report the applied revision in a heartbeat, after which the controller unfences the broker.
  */
@@ -164,7 +164,7 @@ export class ClusterMember {
 
   /**
    * Call after creating logs. The controllers then recognize an earlier copy of the data directory,
-   * which would claim that it never had those logs, and make its replicas suspect (rule B5.10).
+   * which would claim that it never had those logs, and make its replicas suspect (rule missing-log-is-lost).
    */
   advanceStorageStamp(): void {
     this.#registration

@@ -1,6 +1,6 @@
 /**
  * The wall-clock time, checked against the clocks of the controllers on other nodes, which every
- * heartbeat response carries. It keeps one wrong clock from having lasting effects (rule B2.11).
+ * heartbeat response carries. It keeps one wrong clock from having lasting effects (rule retention-and-resets).
  */
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';

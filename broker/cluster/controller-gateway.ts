@@ -10,7 +10,7 @@ import type { LeaderEpoch, Offset, Revision } from '../../proto/model/offset.ts'
 export interface ControllerGateway {
   /**
    * Applies a change, retrying under one request ID until its outcome is known. The controller
-   * applies it once and repeats its response (rule 6.13). It does not authorize: the caller must.
+   * applies it once and repeats its response (rule metadata-through-brokers). It does not authorize: the caller must.
    */
   change<Kind extends AdminChangeKind>(
     kind: Kind,

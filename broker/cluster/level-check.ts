@@ -35,7 +35,8 @@ const retryMs = 100;
 
 /**
  * Resolves once any controller's metadata is at a supported level, since a level never falls. Rejects
- * only if the latest metadata is at a retired one, because a standby may just be behind (rule B4.24).
+ * only if the latest metadata is at a retired one, because a standby may just be behind
+ * (rule refuse-old-feature-levels).
  */
 export async function awaitSupportedLevel(options: LevelCheckOptions): Promise<void> {
   const { clock, logger, signal } = options;

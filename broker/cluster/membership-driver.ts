@@ -261,7 +261,7 @@ export class MembershipDriver {
   /**
    * Every replica checks the lease as it is notified, so a new lease can expire in the middle of
    * the notification. The remaining replicas would then see the grant last and keep it forever, so
-   * the expiry is announced again (rule B3.14).
+   * the expiry is announced again (rule check-lease-after-stall).
    */
   #notifyLease(isHeld: boolean): void {
     const { listener } = this.#options;

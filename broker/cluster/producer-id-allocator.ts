@@ -4,7 +4,10 @@ interface BlockSource {
   allocateProducerIds(): Promise<{ readonly first: number; readonly count: number }>;
 }
 
-/** Hands out producer IDs from the controller's blocks. A restart abandons the rest of a block (rule B6.1). */
+/**
+ * Hands out producer IDs from the controller's blocks. A restart abandons the rest of a block
+ * (rule producer-ids-never-reused).
+ */
 export class ProducerIdAllocator {
   readonly #source: BlockSource;
   #unused = { next: 0, end: 0 };

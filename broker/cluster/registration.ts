@@ -96,7 +96,7 @@ export class Registration {
   }
 
   /**
-   * Builds the request, from which the controller decides which replicas are suspect (rule 6.6).
+   * Builds the request, from which the controller decides which replicas are suspect (rule replica-eligibility).
    */
   buildRequest({ clients, listeners, peers }: AdvertisedAddresses): RegisterBrokerRequest {
     const { nodeId, incarnationId, storageId, bootId, directory, logs, rack } = this.#options;

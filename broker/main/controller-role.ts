@@ -163,8 +163,8 @@ export class ControllerRole {
   }
 
   /**
-   * Only an active controller knows that its image is the latest (rule B4.24). A standby at a retired
-   * level may just be behind, and its exit could leave the others without a majority.
+   * Only an active controller knows that its image is the latest (rule refuse-old-feature-levels). A
+   * standby at a retired level may just be behind, and its exit could leave the others without a majority.
    */
   #onActive(options: ControllerRoleOptions): void {
     const { featureLevel } = this.image;
@@ -354,7 +354,7 @@ function createQuorum(
 /**
  * Opens the Raft store, and writes the cluster's first entries if this is a new initial voter. A
  * store that was used before and is now empty has forgotten its votes, for example because `meta/`
- * was deleted. It must not rejoin as the same voter (rule B4.9).
+ * was deleted. It must not rejoin as the same voter (rule voter-includes-storage-id).
  */
 async function openRaftStore(options: ControllerRoleOptions): Promise<RaftStore> {
   const { directory, clusterId, quorum, store } = options;

@@ -106,8 +106,9 @@ export class ShareSession {
   }
 
   /**
-   * The coordinator refuses a page whose predecessor it lacks as if the session were fenced (rule S120).
-   * So the failure of an early attempt means nothing, and the page is sent again in its turn.
+   * The coordinator refuses a page whose predecessor it lacks as if the session were fenced
+   * (rule share-writes-stay-in-order). So the failure of an early attempt means nothing, and the page is
+   * sent again in its turn.
    */
   async #writePage(
     request: WriteShareRequest,

@@ -4,7 +4,7 @@
  * thousands of partitions sends a few requests, not thousands.
  *
  * An election report is repeated until the election is decided, because it may have reached a
- * controller that is no longer active (rule 6.5). Repeats skip a controller that has not yet
+ * controller that is no longer active (rule elections-compare-logs). Repeats skip a controller that has not yet
  * acknowledged earlier reports; with many elections, they alone could keep it from deciding any.
  */
 import type {
@@ -226,7 +226,10 @@ export class ControllerChannel {
 
 type LogPosition = Pick<SendElectionReport, 'verifiedEpoch' | 'storedEnd'>;
 
-/** Limits a damaged replica's election report to the intact part of its log (rules 6.5, 6.6). */
+/**
+ * Limits a damaged replica's election report to the intact part of its log (rules elections-compare-logs
+ * and replica-eligibility).
+ */
 function intactPosition(log: ReplicaLog, { verifiedEpoch, storedEnd }: LogPosition): LogPosition {
   const end = offset(Math.min(storedEnd, log.intactEnd));
   // An epoch whose start is lost is no longer verified, or this remnant would beat a longer log.

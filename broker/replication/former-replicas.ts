@@ -3,10 +3,11 @@
  * partition.
  *
  * - A truncation continues after its replica closes. A replica opened meanwhile would claim records
- *   that are about to disappear, and might lead with them (rule B2.8).
- * - So does the write of a verified epoch, which the next replica would take as durable (rule 6.5).
+ *   that are about to disappear, and might lead with them (rule truncation-is-crash-safe).
+ * - So does the write of a verified epoch, which the next replica would take as durable
+ *   (rule elections-compare-logs).
  * - No replica may resume an epoch that its predecessor led, because followers may have received
- *   records that the log never stored (rule 6.3).
+ *   records that the log never stored (rule truncate-by-epoch).
  */
 import { type MetadataImage, partitionIdOf, partitionsOn } from '../../proto/metadata/image.ts';
 import type { NodeId, TopicIdPartition } from '../../proto/model/ids.ts';

@@ -129,7 +129,7 @@ export class LogMaintenance {
     this.#every(Math.min(scrubPauseMs, 10 * compactionCheckMs), () => this.#runTask(scrub));
   }
 
-  /** The replicas that refuse to remove committed records (rule B2.7). */
+  /** The replicas that refuse to remove committed records (rule never-truncate-committed). */
   haltedReplicas(): TopicIdPartition[] {
     return [...this.#options.hosted.replicas()].filter(
       ({ state: { role } }) => role.kind === 'stopped' && role.reason === 'halted',

@@ -11,7 +11,7 @@ import type { ReplicaNode } from './partition-driver.ts';
  * Deletes and quarantines log directories on behalf of the `ReplicaManager`.
  *
  * A log is deleted after its topic was deleted or its replica reassigned. A log that the metadata
- * merely does not mention is quarantined instead (rule B3.17). If the partition is assigned here
+ * merely does not mention is quarantined instead (rule quarantine-unknown-data). If the partition is assigned here
  * again, it is not opened until the old log is gone, or it would lose whatever it had stored.
  */
 interface LogProvisionerOptions {
@@ -141,7 +141,7 @@ export class LogProvisioner {
 
 /**
  * Resolves to true if the operation found no space for a directory entry. Other errors are
- * rethrown, including a flush on a full disk, which must never be retried (rule B5.2).
+ * rethrown, including a flush on a full disk, which must never be retried (rule failed-flush-is-fatal).
  */
 async function hitsFullDisk(operation: Promise<unknown>): Promise<boolean> {
   try {

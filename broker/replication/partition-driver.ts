@@ -71,7 +71,7 @@ export interface ReplicaNode {
   record(replica: PartitionDriver, event: PartitionEvent): void;
   /**
    * Expires the broker lease if it is due. Called before every input and read, so that work queued
-   * during a process stall never relies on an expired lease (rules 6.7, B3.14).
+   * during a process stall never relies on an expired lease (rules broker-leases and check-lease-after-stall).
    */
   checkLease(): void;
   /** Calls `replica.onTimer` periodically until it returns false. */
@@ -320,11 +320,11 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     const { role, self, metadata } = this.state;
     if (role.kind !== 'leader') return new Map();
     const { committed, pending, followers } = role;
-    // Below min ISR, removed members stay eligible (rule B3.7), so any replica may be.
+    // Below min ISR, removed members stay eligible (rule elr-below-min-isr), so any replica may be.
     const isUnderMinIsr = committed.isr.length < (metadata?.settings.minInsyncReplicas ?? 1);
     const assigned = metadata?.replicas.map(({ nodeId }) => nodeId) ?? [];
     const eligible = isUnderMinIsr ? assigned : (pending?.maximalIsr ?? committed.isr);
-    // A semi-sync member outside the ISR can still win because of its records (rule 6.5).
+    // A semi-sync member outside the ISR can still win because of its records (rule elections-compare-logs).
     const others = [...eligible, ...committed.semiSyncMembers].filter((node) => node !== self);
     return new Map(others.map((node) => [node, followers.get(node)?.logStart ?? 0]));
   }
@@ -362,7 +362,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     done: (result: ProduceResult) => void,
   ): void {
     const content = isMarkerBatch(batch) ? 'markers' : 'records';
-    // A duplicate needs no space, and deduplication comes before every other check (rule 6.9).
+    // A duplicate needs no space, and deduplication comes before every other check (rule idempotent-producers).
     const rejection =
       verdict?.kind === 'fresh' ? this.log.checkAppend(batch.length, content) : undefined;
     if (verdict === undefined || (rejection !== undefined && rejection !== 'DISK_FULL'))
@@ -620,7 +620,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
       'a produce request must be appended only once',
     );
     request.batch = undefined;
-    // Only the leader assigns the offset and epoch, whatever the producer sent (rule B2.10).
+    // Only the leader assigns the offset and epoch, whatever the producer sent (rule leader-assigns-offsets).
     stampBatch(batch, 0, effect);
     this.log.append([batch]);
     this.#notifyFollowers();
@@ -634,7 +634,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
 
   /**
    * Briefly holds the log start offset still for a follower that is behind it. Continuous deletions
-   * or retention would otherwise keep that follower out of the ISR forever (rule B3.4).
+   * or retention would otherwise keep that follower out of the ISR forever (rule join-isr-when-caught-up).
    */
   #remainingPauseMs(): number {
     const { state, nowMs } = this;

@@ -39,7 +39,7 @@ export interface Partition {
    * earlier leader may have acknowledged records above it.
    */
   readonly isHighWatermarkCurrent: boolean;
-  /** The high watermark, or undefined on a new leader until it is current (rule B1.8). */
+  /** The high watermark, or undefined on a new leader until it is current (rule new-leader-withholds-end). */
   readonly latestOffset: Offset | undefined;
   /** Increases with every truncation, so that readers can discard what they read ahead. */
   readonly truncationCount: number;
@@ -95,7 +95,7 @@ export interface Partition {
   epochAt(offset: Offset): LeaderEpoch | undefined;
   /** On a leader: the largest epoch up to `epoch` and its end offset. Undefined for a future epoch. */
   endOfEpoch(epoch: LeaderEpoch): Position | undefined;
-  /** False if another broker may have become the leader without this one knowing (rule 6.7). */
+  /** False if another broker may have become the leader without this one knowing (rule broker-leases). */
   hasValidLease(): boolean;
   /**
    * Calls `listener` once, at the next change of the high watermark, the last stable offset, the log

@@ -278,7 +278,7 @@ export class ReplicaLog implements LogListener {
     this.#fail(result.code === 'DISK_FULL' ? 'DISK_FULL' : 'STORAGE_ERROR', cause);
   }
 
-  /** Records a new leader epoch. It becomes durable before any record in it does (rule B1.9). */
+  /** Records a new leader epoch. It becomes durable before any record in it does (rule epoch-before-append). */
   beginEpoch(epoch: LeaderEpoch): Promise<void> {
     return this.#log.beginEpoch(epoch);
   }

@@ -2,13 +2,12 @@
  * Owns the replicas on this broker and keeps them in line with the metadata image.
  *
  * Open replicas receive new metadata synchronously, because applying "no leader" must fence the old
- * leader at once (rule 6.5). The controller keeps such changes small. It cannot do that for the deletion
- * or the settings of a topic, so large ones reach the replicas over several ticks. Logs are created and
- * removed asynchronously, in metadata order.
+ * leader at once (rule elections-compare-logs). The controller keeps such changes small. It cannot do that
+ * for the deletion or the settings of a topic, so large ones reach the replicas over several ticks. Logs
+ * are created and removed asynchronously, in metadata order.
  *
  * A log is deleted only if this process saw its topic deleted or its replica reassigned. Unknown
- * logs from an earlier process, and logs forgotten by a recovered quorum, are quarantined (rule
- * 6.14).
+ * logs from an earlier process, and logs forgotten by a recovered quorum, are quarantined (rule explicit-deletion).
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import {

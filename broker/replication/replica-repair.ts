@@ -3,7 +3,7 @@
  * the last resort, for damage that the leader does not have: `repair/` replaces batches in place.
  *
  * Nothing is truncated while the replica may be needed: another replica must lead, and this one
- * must be out of the ISR. It stays suspect until it rejoins (rule 6.6). Even a corrupt replica
+ * must be out of the ISR. It stays suspect until it rejoins (rule replica-eligibility). Even a corrupt replica
  * reports in elections, so that an operator can elect its intact part if all others are lost.
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
@@ -103,7 +103,7 @@ const refillPollMs = 50;
 /**
  * Remembers how long each log was before a repair truncated it. The leader may already have
  * proposed the replica for the ISR, and the controller does not learn of the truncation. A replica
- * admitted for records that it no longer has must stay suspect until it has them again (rule 6.6).
+ * admitted for records that it no longer has must stay suspect until it has them again (rule replica-eligibility).
  */
 export class RepairTracker {
   readonly #logs: LogDirectory;

@@ -120,7 +120,7 @@ export class ReplicaRuntime implements ReplicaNode {
 
   #onTimer(): void {
     const nowMs = this.clock.now();
-    // Cap the elapsed time, so that a stall of this process is not counted as lag (rule B3.6).
+    // Cap the elapsed time, so that a stall of this process is not counted as lag (rule measuring-lag).
     const ableToServeMs = Math.min(nowMs - this.#lastTimerMs, 2 * this.#waitMs);
     this.#lastTimerMs = nowMs;
     this.#visit([...this.#timed], 0, ableToServeMs);

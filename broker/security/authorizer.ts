@@ -1,9 +1,9 @@
 /**
  * Decides what a principal may do, from its roles and the ACLs in this node's metadata.
  *
- * Invariant (S41): no request takes effect, or reveals a name, that the ACLs applied here forbid. A
- * node that is cut off keeps its last ACLs. One that has no metadata yet cannot know what they deny,
- * so it rejects requests with a retriable error.
+ * Invariant (rule acls-are-enforced): no request takes effect, or reveals a name, that the ACLs applied
+ * here forbid. A node that is cut off keeps its last ACLs. One that has no metadata yet cannot know what
+ * they deny, so it rejects requests with a retriable error.
  */
 
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';

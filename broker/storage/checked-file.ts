@@ -1,6 +1,6 @@
 /**
  * Small JSON files with a trailing checksum. They are replaced atomically, by syncing a temporary
- * file and renaming it, so a crash leaves either the old or the new version (rule B5.6).
+ * file and renaming it, so a crash leaves either the old or the new version (rule atomic-small-files).
  */
 import { invariant } from '../../proto/model/invariant.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';

@@ -1,6 +1,6 @@
 /**
  * Wraps a key-value store to detect rows that have changed, moved, vanished or returned to an older
- * value, none of which a checksum inside a value can show (rule B5.12).
+ * value, none of which a checksum inside a value can show (rule store-rows-have-checksums).
  *
  * The rows of a table that share their first 20 key bytes form a group, such as the producer
  * snapshots of one log. A group's checksum is the sum of the CRC-32C of each row's key and value. It

@@ -1,12 +1,14 @@
 /**
  * A node's data directory and its control files.
  *
- * - `lock` is held by the operating system for as long as the process lives (rule B5.7).
+ * - `lock` is held by the operating system for as long as the process lives (rule one-process-per-directory).
  * - `identity` holds the cluster, node and storage IDs and the format version. A directory of
- *   another cluster or node is rejected, since using it would mix histories (rules B5.6, B5.7).
- * - `clean-stop` marks a clean shutdown and holds its broker epoch (rule B3.15). Startup removes it
+ *   another cluster or node is rejected, since using it would mix histories (rules atomic-small-files and
+ *   one-process-per-directory).
+ * - `clean-stop` marks a clean shutdown and holds its broker epoch (rule clean-marker-last). Startup removes it
  *   before writing anything else. It survives an earlier failure, such as a port being in use. It
- *   also repeats the journal floor of `meta`, which reveals an older copy of either (rule B5.11).
+ *   also repeats the journal floor of `meta`, which reveals an older copy of either
+ *   (rule clean-marker-matches-store).
  * - `stop-reserve` is a placeholder that is deleted at shutdown, so that the final commits succeed
  *   even if another program has filled the disk.
  */
@@ -215,7 +217,7 @@ export class DataDirectory {
 
   /**
    * The last step of a clean shutdown, after everything is flushed and closed. Callers must skip it
-   * after a storage error, so that the next startup runs recovery (rule B3.15).
+   * after a storage error, so that the next startup runs recovery (rule clean-marker-last).
    */
   async markCleanShutdown(shutdown: CleanShutdown, journalFloor?: number): Promise<void> {
     await this.releaseShutdownSpace().catch(() => undefined);

@@ -1,6 +1,6 @@
 /**
  * Makes file operations wait while the process or the machine has no file descriptor left, instead of
- * failing (rule B5.15). A node's own budget prevents this, but not if other processes fill the
+ * failing (rule descriptor-budget). A node's own budget prevents this, but not if other processes fill the
  * machine's table, or if several nodes share a process.
  *
  * Repeating an operation is safe, because it failed to open its file and so has flushed nothing.

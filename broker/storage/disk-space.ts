@@ -1,6 +1,6 @@
 /**
  * Estimates free disk space, so that a full disk rejects an append up front instead of failing its
- * write (rule B5.3). The file system is sampled lazily, and appends are subtracted in between.
+ * write (rule disk-reserve). The file system is sampled lazily, and appends are subtracted in between.
  *
  * A sample does not reflect accepted batches that are still unwritten, or the remainder of a file
  * being created. Both are subtracted too. They could otherwise use up the reserve, and a metadata

@@ -31,7 +31,7 @@ export const defaultLogConfig: LogConfig = {
 
 /** Limits and intervals that apply to a whole data directory. */
 export interface LogLimits {
-  /** Appends are rejected with DISK_FULL if they would leave less free space (rule B5.3). */
+  /** Appends are rejected with DISK_FULL if they would leave less free space (rule disk-reserve). */
   readonly reserveBytes: number;
   /** Accepted but unstored bytes per log. Above this, appends are rejected with OVERLOADED. */
   readonly maxUnstoredBytesPerLog: number;
@@ -74,7 +74,7 @@ export interface LogLimits {
   readonly maxCompactionMapBytes: number;
   /** The rate at which flushed data is re-read to detect corruption. 0 disables scrubbing. */
   readonly scrubBytesPerSecond: number;
-  /** A write or flush that takes this long is reported. Twice as long is fatal (rule B5.9). */
+  /** A write or flush that takes this long is reported. Twice as long is fatal (rule hung-flush-is-fatal). */
   readonly stalledMs: number;
 }
 

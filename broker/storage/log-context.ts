@@ -75,7 +75,7 @@ export interface BaseContext {
   readonly store: LogStore;
   readonly watchdog: IoWatchdog;
   readonly unstored: WriteBacklog;
-  /** Reports an error after which no write may be acknowledged (rule B5.2). */
+  /** Reports an error after which no write may be acknowledged (rule failed-flush-is-fatal). */
   readonly onFatal: (error: unknown) => void;
   /** Returns the first fatal error, or undefined. */
   readonly fatalError: () => unknown;

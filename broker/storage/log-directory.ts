@@ -1,7 +1,7 @@
 /**
  * Manages all logs of one data directory, like Kafka's LogManager.
  *
- * Only `delete`, which applies a committed deletion, ever removes a log (rule B3.17).
+ * Only `delete`, which applies a committed deletion, ever removes a log (rule quarantine-unknown-data).
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../proto/model/ids.ts';
@@ -99,7 +99,7 @@ export class LogDirectory {
     );
   }
 
-  /** True while disk I/O hangs. The node should be fenced until it resumes (rule B5.9). */
+  /** True while disk I/O hangs. The node should be fenced until it resumes (rule hung-flush-is-fatal). */
   get isStalled(): boolean {
     return this.#context.watchdog.isStalled;
   }
@@ -109,7 +109,7 @@ export class LogDirectory {
     return this.#context.store.storageStamp();
   }
 
-  /** Durably saves a new stamp. A failure is fatal (rule B5.2). */
+  /** Durably saves a new stamp. A failure is fatal (rule failed-flush-is-fatal). */
   async renewStorageStamp(stamp: Buffer): Promise<void> {
     const committed = this.#context.store.commit(new LogChanges().storageStamp(stamp));
     committed.catch((error: unknown) => this.#context.onFatal(error));
@@ -160,7 +160,7 @@ export class LogDirectory {
 
   /**
    * Creates an empty, damaged log for each absent one in `assigned`, unless the store can show that it
-   * has lost no log. Call it once at startup, with every replica of this broker (rule B5.10).
+   * has lost no log. Call it once at startup, with every replica of this broker (rule missing-log-is-lost).
    */
   async replaceLost(assigned: readonly TopicIdPartition[]): Promise<void> {
     const { store, logger } = this.#context;
@@ -286,7 +286,7 @@ export class LogDirectory {
 
   /**
    * Checkpoints and closes everything, then writes the clean-shutdown marker. The marker is omitted
-   * after a storage error, so that the next startup runs recovery (rule B3.15).
+   * after a storage error, so that the next startup runs recovery (rule clean-marker-last).
    */
   async close(shutdown: CleanShutdown): Promise<void> {
     if (this.#isClosed) return;

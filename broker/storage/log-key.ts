@@ -1,5 +1,5 @@
 /**
- * A log is identified by topic ID and partition number, never by topic name (rule B2.12). This
+ * A log is identified by topic ID and partition number, never by topic name (rule topics-have-uuids). This
  * module converts that identity to and from store keys and folder names.
  */
 import { isUuid, partitionNumber, type TopicIdPartition, topicId } from '../../proto/model/ids.ts';

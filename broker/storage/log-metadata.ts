@@ -274,7 +274,7 @@ export function encodeProducers(snapshot: ProducerSnapshot): Buffer {
 
 /**
  * Returns a snapshot that references `bytes`, or undefined if they are corrupt. The state must then
- * be replayed from the log, never assumed to be empty (rule B6.4).
+ * be replayed from the log, never assumed to be empty (rule producer-state-follows-log).
  */
 export function decodeProducers(bytes: Buffer): ProducerSnapshot | undefined {
   const end = bytes.length - 4;

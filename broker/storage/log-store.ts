@@ -3,10 +3,10 @@
  * aborted transactions, cleaner checkpoints, pending removals and a few per-directory values.
  *
  * Commits apply in call order and are durable when they resolve. A failed commit is fatal to the
- * node, so callers must not catch it and continue (rule B5.2).
+ * node, so callers must not catch it and continue (rule failed-flush-is-fatal).
  *
  * The *inventory* is the sum of the checksums of all log keys, saved whenever a log is added or
- * removed. If it matches the rows, a log that has no row was never here (rule B5.10).
+ * removed. If it matches the rows, a log that has no row was never here (rule missing-log-is-lost).
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -262,7 +262,8 @@ export class LogStore {
 
   /**
    * Makes the files that are larger than compaction or a repair left them count as empty. Such a file
-   * is an old copy, whose batches are valid but may hold values whose tombstones are gone (rule B5.14).
+   * is an old copy, whose batches are valid but may hold values whose tombstones are gone
+   * (rule deleted-keys-stay-deleted).
    */
   markOldCopies(key: TopicIdPartition, files: SegmentFile[]): SegmentFile[] {
     return files.map((file) => {
@@ -357,7 +358,7 @@ export class LogStore {
 
   /**
    * The offset below which segment files may be deleted. They must lie below the log start offset,
-   * and a snapshot at or below the high watermark must cover their producers (rule B6.4).
+   * and a snapshot at or below the high watermark must cover their producers (rule producer-state-follows-log).
    */
   removableTo(key: TopicIdPartition, logStartOffset: Offset, highWatermark: Offset): Offset {
     if (logStartOffset === 0) return logStartOffset;

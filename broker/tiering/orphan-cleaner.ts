@@ -1,6 +1,7 @@
 /**
  * Removes the objects that a partition's manifest no longer lists, and those of failed uploads. It runs
- * on the leader, and works from what it finds in the bucket, so nothing is forgotten in a crash (L13).
+ * on the leader, and works from what it finds in the bucket, so nothing is forgotten in a crash
+ * (rule bucket-catches-up).
  */
 import type { Manifest } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
 import type { ArchiveKey } from './partition-bucket.ts';

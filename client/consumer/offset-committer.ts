@@ -3,7 +3,7 @@
  * combined into the next. A partition's offset never decreases, except after a seek.
  *
  * Invariant: a commit carries a generation from the session in which the partition was owned, so
- * the coordinator rejects it once the partition has another owner (rule B6.7). If the partition was
+ * the coordinator rejects it once the partition has another owner (rule commits-are-fenced). If the partition was
  * reassigned to this same member, the coordinator would accept a stale commit, so the client first
  * checks it against the group's current offset.
  */

@@ -1,7 +1,7 @@
 /**
  * Sends admin requests with retries, starting at the broker that supplies the client's metadata and
  * rotating through the others. A change keeps its request ID across attempts, so the controller
- * applies it once and replays the original response to a retry (rule 6.13).
+ * applies it once and replays the original response to a retry (rule metadata-through-brokers).
  */
 
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';

@@ -2,7 +2,7 @@
  * The client's cached metadata, built by applying the updates that brokers push.
  *
  * Invariant: a partition's leader epoch never decreases, nor does its partition epoch within a
- * leader epoch, whichever broker sent the update (rule B6.9).
+ * leader epoch, whichever broker sent the update (rule client-epochs-never-decrease).
  */
 import type {
   Broker,

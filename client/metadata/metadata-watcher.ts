@@ -5,7 +5,7 @@
  * that it is stale, or a request times out. It sends nothing while all is well: components call
  * `requestUpdate` when they see a problem, which also checks that the broker is alive.
  *
- * Invariant: the view never goes backwards, whichever broker it comes from (rule B6.9).
+ * Invariant: the view never goes backwards, whichever broker it comes from (rule client-epochs-never-decrease).
  */
 import {
   type Broker,

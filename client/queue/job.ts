@@ -109,7 +109,10 @@ export function toDelayMs(delay: Duration, label: string): number {
   );
 }
 
-/** Refuses a delay during which retention could drop the job, as a broker does when it is produced (S82). */
+/**
+ * Refuses a delay during which retention could drop the job, as a broker does when it is produced
+ * (rule refuse-jobs-due-after-retention).
+ */
 function checkRetention(context: WorkerContext, record: ReadRecord, delayMs: number): void {
   const topic = context.metadata.view.topicsByName.get(record.topic);
   if (topic === undefined || delayMs === 0) return;

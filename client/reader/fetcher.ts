@@ -4,7 +4,7 @@
  * that no retry can fix reach the user.
  *
  * Invariant: received data continues earlier data without a gap, whichever broker sent it. Each
- * broker checks the cursor's offset and epoch against its own log (rule B6.8).
+ * broker checks the cursor's offset and epoch against its own log (rule positions-have-epochs).
  */
 import type {
   FetchResponse,

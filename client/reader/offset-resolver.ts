@@ -324,7 +324,7 @@ async function resetOutOfRange(
 
 /**
  * Validates a start position at or beyond the log end, for which a bounded read fetches nothing.
- * The log may have been truncated beneath it, which must fail with POSITION_LOST (rule B6.8).
+ * The log may have been truncated beneath it, which must fail with POSITION_LOST (rule positions-have-epochs).
  */
 async function checkNotTruncated(
   target: OffsetTarget,

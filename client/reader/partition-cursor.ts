@@ -1,6 +1,6 @@
 /**
  * A reader's position in one partition, with the leader epochs needed to detect that the log was
- * truncated beneath it (rule B6.8).
+ * truncated beneath it (rule positions-have-epochs).
  */
 import type { PartitionBatches, PartitionRead } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';

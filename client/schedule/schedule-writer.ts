@@ -1,7 +1,8 @@
 /**
  * Writes a schedule's occurrences during one grant of its lock. An occurrence and the position
- * after it share a transaction, so the stored position says exactly which occurrences exist (S83).
- * After any error the position in memory is in doubt, and the writer must be closed.
+ * after it share a transaction, so the stored position says exactly which occurrences exist
+ * (rule occurrences-at-most-once). After any error the position in memory is in doubt, and the writer must
+ * be closed.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientContext } from '../context/client-context.ts';

@@ -1,6 +1,6 @@
 /**
  * Executes the admin requests that brokers forward from clients. Each request ID is applied at most
- * once, and a retry gets the original response (rule 6.13).
+ * once, and a retry gets the original response (rule metadata-through-brokers).
  */
 import type {
   ForwardRequest,
@@ -107,7 +107,7 @@ export class AdminRequests {
   readonly #handlers: AdminHandlers;
   readonly #quorumHandlers: QuorumHandlers;
   /**
-   * Limits the memory of pending requests (rule 6.12). Each may take a megabyte, and they outlive
+   * Limits the memory of pending requests (rule bounded-queues). Each may take a megabyte, and they outlive
    * their callers while a commit is stalled.
    */
   readonly #budget = new MemoryBudget(limits.maxForwardedBytes);

@@ -128,7 +128,7 @@ function brokerMethod<Request extends { readonly nodeId: NodeId }, Response>(
   });
 }
 
-/** Returns the latest committed revision by a linearizable read (rule B4.14). */
+/** Returns the latest committed revision by a linearizable read (rule reads-need-a-majority). */
 async function readCommitted(
   { quorum, stateMachine, repairs, electionMs }: ControlServiceOptions,
   tracker: QuorumProgressTracker,
@@ -169,7 +169,7 @@ async function register(
   return { brokerEpoch: epoch, revision };
 }
 
-/** Renews the lease only if a majority responded within the last election timeout (rule 6.7). */
+/** Renews the lease only if a majority responded within the last election timeout (rule broker-leases). */
 async function heartbeat(
   options: ControlServiceOptions,
   request: HeartbeatRequest,

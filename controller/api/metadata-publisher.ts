@@ -46,7 +46,7 @@ const maxChangesAtStartup = 1_000;
 interface PublisherOptions {
   readonly logger: Logger;
   readonly clock: Clock;
-  /** A subscriber gets nothing unless its history agrees with this controller's (rule B4.21). */
+  /** A subscriber gets nothing unless its history agrees with this controller's (rule halt-on-forks). */
   readonly forks?: Pick<ForkGuard, 'agreesWith' | 'onOtherHistory'>;
 }
 

@@ -1,6 +1,6 @@
 /**
  * Transfers quorum leadership to a standby when needed brokers can reach that standby but not the
- * active controller (rule B4.19). The decision is made in `state/core/reachability.ts`.
+ * active controller (rule isolated-controller-yields). The decision is made in `state/core/reachability.ts`.
  */
 
 import { controlMethods } from '../../proto/link/methods.ts';

@@ -1,11 +1,11 @@
 /**
- * Serves the admin requests that change the voters (rule B4.7) or transfer quorum leadership.
+ * Serves the admin requests that change the voters (rule one-voter-change-at-a-time) or transfer quorum leadership.
  *
  * The Raft configuration is the source of truth. The active controller copies it into the metadata,
  * where brokers read it, whenever the two differ. A crash between the two steps is therefore
  * repaired by the next controller.
  *
- * A voter's identity includes its storage ID (rule B4.9). That ID is fetched from the node being
+ * A voter's identity includes its storage ID (rule voter-includes-storage-id). That ID is fetched from the node being
  * added, over a peer link whose handshake has verified the cluster ID.
  */
 import {

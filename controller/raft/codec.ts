@@ -55,7 +55,7 @@ export function decodeMessage(header: Uint8Array, payload: Uint8Array): Envelope
   };
 }
 
-/** No real term or index gets this large, and counting on from it could overflow (rule B4.17). */
+/** No real term or index gets this large, and counting on from it could overflow (rule exact-terms-and-epochs). */
 const maxCounter = 2 ** 52;
 
 function checkCounters(...values: readonly unknown[]): void {

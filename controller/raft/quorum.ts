@@ -3,9 +3,9 @@
  * and then persists, sends and applies the effects, in that order. A batch shares one flush.
  *
  * Invariants:
- * 1. A message that vouches for the local disk is sent only after the flush (rule B4.3).
- * 2. The state machine sees only committed entries, in order and exactly once (rule B4.18).
- * 3. A failed effect stops the driver permanently. A flush is never retried (rule B5.2).
+ * 1. A message that vouches for the local disk is sent only after the flush (rule flush-entries-before-ack).
+ * 2. The state machine sees only committed entries, in order and exactly once (rule invisible-until-committed).
+ * 3. A failed effect stops the driver permanently. A flush is never retried (rule failed-flush-is-fatal).
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -154,7 +154,7 @@ export class Quorum {
     return this.#request(data.length, (id) => ({ kind: 'propose', id, data }));
   }
 
-  /** Resolves once everything committed before the call is applied here (rule B4.14). */
+  /** Resolves once everything committed before the call is applied here (rule reads-need-a-majority). */
   readIndex(): Promise<LogIndex> {
     if (this.#queuedRead !== undefined) return this.#queuedRead;
     // Queued reads can share a request, because its heartbeat round starts after all of them.
@@ -519,7 +519,7 @@ const snapshotSpaceFactor = 1.25;
  * Drops inputs that would store a snapshot for which the disk has no space.
  *
  * The store writes a new snapshot next to the old one, which can exceed the disk reserve. A failed
- * commit is fatal (rule B5.2), and would recur on every restart because the same snapshot is due
+ * commit is fatal (rule failed-flush-is-fatal), and would recur on every restart because the same snapshot is due
  * again. Dropping is safe: the local log is kept until the next snapshot is due, and a leader keeps
  * resending the final chunk of its snapshot.
  */

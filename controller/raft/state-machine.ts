@@ -1,6 +1,7 @@
 /**
  * Feeds committed entries to the replicated state machine, and decides when to snapshot it. That depends
- * only on the log, so that members take the same snapshots and can repair each other's (rule B4.23).
+ * only on the log, so that members take the same snapshots and can repair each other's
+ * (rule voters-repair-without-leader).
  */
 import { invariant } from '../../proto/model/invariant.ts';
 import { type LogIndex, logIndex } from '../../proto/model/offset.ts';
@@ -10,7 +11,7 @@ import type { Snapshot } from './core/effects.ts';
 import { entryBytes, type LogEntry } from './core/log.ts';
 import type { TakenSnapshot } from './core/snapshot.ts';
 
-/** Implementations must be deterministic (rule B4.13). */
+/** Implementations must be deterministic (rule deterministic-replay). */
 export interface QuorumStateMachine {
   /** Applies committed entries in order. `noop` and `config` entries change nothing. */
   apply(entries: readonly LogEntry[]): void;

@@ -20,7 +20,7 @@ export interface QuorumStatus {
   readonly appliedIndex: LogIndex;
   /** Whether this is the active controller. See {@link isActive}. */
   readonly isActive: boolean;
-  /** Leader only: the latest monotonic time since which a majority has responded (rule 6.7). */
+  /** Leader only: the latest monotonic time since which a majority has responded (rule broker-leases). */
   readonly quorumContactAt: number | undefined;
   /** Leader only: the monotonic time of each follower's last response. */
   readonly lastContactAt: ReadonlyMap<VoterId, number>;
@@ -71,7 +71,7 @@ export function isActive({ role }: RaftState, appliedIndex: LogIndex): boolean {
 /**
  * Returns the members to stay connected to: the voters of all active configurations, and any
  * learner. Voters from before the step are included, so that a removed voter learns that its
- * removal was committed (rule B4.8).
+ * removal was committed (rule replicate-to-removed-voter).
  */
 export function peersToConnect(state: RaftState, before: RaftState): readonly Voter[] {
   const { role } = state;

@@ -4,7 +4,7 @@
  *   | CRC-32C of the rest, 4 bytes big-endian | protobuf row |
  *
  * Decoders return undefined on a checksum mismatch. Entry rows repeat their index, so that a row
- * under the wrong key is detected too (rule B4.15).
+ * under the wrong key is detected too (rule torn-tail-or-corruption).
  */
 
 import {

@@ -6,7 +6,7 @@
  * 1. The effects of one step are written in one atomic commit.
  * 2. They are flushed when `persist` resolves.
  * 3. Every commit also records the log's bounds, so that missing entries at the end are detected as
- *    damage (rules B4.12, B4.15).
+ *    damage (rules damaged-voter-never-leads and torn-tail-or-corruption).
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -41,7 +41,7 @@ import { loadSalvaged } from './store-salvage.ts';
 export interface QuorumStore {
   readonly loaded: LoadedQuorum;
   readonly recovery: QuorumRecovery;
-  /** Writes and flushes the effects atomically. A rejection is fatal (rule B5.2). */
+  /** Writes and flushes the effects atomically. A rejection is fatal (rule failed-flush-is-fatal). */
   persist(effects: readonly PersistEffect[], commitIndex?: LogIndex): Promise<void>;
 }
 
@@ -196,12 +196,13 @@ const logStart: LogPosition = { index: logIndex(0), term: makeTerm(0) };
 const emptyHardState: HardState = { term: makeTerm(0), vote: undefined, damage: undefined };
 
 /**
- * Reads the store without changing it, and distinguishes a torn write from damage (rule B4.15).
+ * Reads the store without changing it, and distinguishes a torn write from damage (rule torn-tail-or-corruption).
  *
  * Rows beyond the recorded bounds come from an incomplete write. They were never acknowledged and
  * are discarded. A missing or corrupt row within the bounds may have been acknowledged. The log
  * then ends before that row, the rest is quarantined, and a damage marker stops the member from
- * leading until its peers have replaced the entries (rules B4.12, B4.23).
+ * leading until its peers have replaced the entries (rules damaged-voter-never-leads and
+ * voters-repair-without-leader).
  */
 export function loadQuorum(store: KeyValueStore): LoadResult {
   const hard = loadHardState(store);
@@ -285,7 +286,7 @@ function loadSnapshot(store: KeyValueStore): Snapshot | 'damaged' | undefined {
 }
 
 /**
- * Loads the log so that it leaves no gap after the snapshot (rule B4.11). Entries before the
+ * Loads the log so that it leaves no gap after the snapshot (rule damaged-voter-never-leads). Entries before the
  * snapshot only serve lagging followers, so if they are corrupt the log starts at the snapshot.
  */
 function loadLog(
@@ -337,7 +338,10 @@ function loadEntries(store: KeyValueStore, base: LogPosition, bounds?: LogBounds
   return { entries, stray, durableTo };
 }
 
-/** A stale block can bring back a replaced entry, which is valid but has another term (rule B4.15). */
+/**
+ * A stale block can bring back a replaced entry, which is valid but has another term
+ * (rule torn-tail-or-corruption).
+ */
 function fitsTerms(
   { entry, previousTerm }: StoredEntry,
   before: Term,

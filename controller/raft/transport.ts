@@ -221,7 +221,7 @@ function tryDecode(header: Buffer, payload: Buffer): Envelope | undefined {
   try {
     return decodeMessage(header, payload);
   } catch {
-    // The caller closes the stream. Malformed input has no other effect (rule B4.16).
+    // The caller closes the stream. Malformed input has no other effect (rule ignore-stale-messages).
     return undefined;
   }
 }

@@ -4,7 +4,7 @@
  *
  * Brokers report to every controller, so standbys also track sessions and election reports. Only
  * the active controller acts on them. Time during which this process was stalled does not count
- * against a broker's session (rule 6.8).
+ * against a broker's session (rule failure-detection).
  */
 import { deltaBetween } from '../../proto/metadata/delta.ts';
 import type { BrokerImage, MetadataImage } from '../../proto/metadata/image.ts';
@@ -283,7 +283,7 @@ type ProbeResult = 'alive' | 'gone' | 'unknown';
 /**
  * Dials a broker whose connection broke, to find out whether its process is still running. A
  * refused connection or a different incarnation proves that it is gone, well before its session
- * expires (rule 6.8). A hung process yields `unknown` and is left to the session timeout.
+ * expires (rule failure-detection). A hung process yields `unknown` and is left to the session timeout.
  */
 export function probeBroker(
   endpoint: LinkEndpoint,

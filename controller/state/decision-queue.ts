@@ -4,7 +4,7 @@
  *
  * Queued decisions are batched into one Raft entry, and each sees the records of those before it.
  * No response is sent before the batch commits. That includes rejections, which may depend on
- * uncommitted records (rule B4.18). If a batch has no records, a majority must confirm leadership
+ * uncommitted records (rule invisible-until-committed). If a batch has no records, a majority must confirm leadership
  * before its rejections are sent, because a deposed controller could reject what its successor has
  * granted. Losing leadership fails the batch in flight with an unknown outcome.
  *
@@ -31,7 +31,7 @@ export interface MetadataLog {
   readonly isActive: boolean;
   /** Resolves to the index once the entry is committed and applied here. */
   propose(data: Uint8Array): Promise<number>;
-  /** Resolves once a majority has confirmed leadership after this call (rule B4.14). */
+  /** Resolves once a majority has confirmed leadership after this call (rule reads-need-a-majority). */
   confirm(): Promise<unknown>;
   /** Receives a batch's events after it has committed. */
   onCommitted(events: readonly EventDraft[], committedAt: Revision): void;

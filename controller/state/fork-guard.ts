@@ -4,10 +4,10 @@
  * Voters send their history with every Raft message, and brokers when they subscribe. If one has forked
  * from this controller's, the message is dropped and the controller halts: it stores the fork, tells
  * the other voters, and neither votes, leads nor publishes until an operator has chosen a history
- * (rule B4.21).
+ * (rule halt-on-forks).
  *
  * A history also says how much each voter is known to have stored. A voter that has less was rolled
- * back, and learns that from the same message that asks for its vote (rule B4.22).
+ * back, and learns that from the same message that asks for its vote (rule detect-rolled-back-voters).
  */
 
 import { Fork } from '../../proto/generated/highwater/metadata/v1/records.ts';

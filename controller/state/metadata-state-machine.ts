@@ -1,6 +1,6 @@
 /**
  * The Raft state machine: applies committed entries to the metadata image. Every controller
- * computes the same image, and it never contains uncommitted changes (rule B4.18).
+ * computes the same image, and it never contains uncommitted changes (rule invisible-until-committed).
  */
 import type { MetadataRecord } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';

@@ -20,7 +20,7 @@
  * |    6 | goodbye   | 0      | none                                                          |
  *
  * A live node sends a goodbye before it drops a timed-out link. A connection that closes without
- * one is taken as a sign that the process may have died (rule 6.8).
+ * one is taken as a sign that the process may have died (rule failure-detection).
  *
  * Only the dialling side opens streams. Stream IDs count up from 1 and are never reused on a link,
  * so a late frame for a closed stream can be distinguished from one for an unopened stream.

@@ -16,7 +16,7 @@ export interface LinkTimings {
   /**
    * Keeps the connection of a silent link open until this long after the last data, or until the
    * peer reads the goodbye. The peer would mistake an earlier close for a crash of this process and
-   * not wait for the broker session to expire (rule 6.8).
+   * not wait for the broker session to expire (rule failure-detection).
    */
   readonly hangUpMs: number;
   /** Backoff after the first failed attempt. It doubles with each further failure. */

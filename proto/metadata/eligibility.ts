@@ -105,8 +105,8 @@ export function isSidelined(
 }
 
 /**
- * Whether the replica may be added to the ISR (rule B3.3). Once a reassignment's new replicas have
- * caught up, the ones being removed may rejoin only if they are still needed.
+ * Whether the replica may be added to the ISR (rule reject-ineligible-members). Once a reassignment's new
+ * replicas have caught up, the ones being removed may rejoin only if they are still needed.
  */
 export function mayJoinIsr(
   image: Pick<MetadataImage, 'brokers'>,
@@ -119,7 +119,7 @@ export function mayJoinIsr(
 
 /**
  * Whether the ISR would be too small without the replicas that a reassignment removes: below min
- * ISR, or below the k replicas needed to release one of them from the semi-sync set (rule 6.5).
+ * ISR, or below the k replicas needed to release one of them from the semi-sync set (rule elections-compare-logs).
  */
 export function needsOutgoingReplicas(
   topic: Pick<TopicImage, 'settings'>,
@@ -161,7 +161,8 @@ export function mayReceiveLeadership(
 
 /**
  * Whether the node is the leader or could win the election in progress. The old leader can win
- * again after a transfer (rule 6.5), or from the ELR after it has yielded (rule B3.20).
+ * again after a transfer (rule elections-compare-logs), or from the ELR after it has yielded
+ * (rule isolated-leader-yields).
  */
 export function mayRemainLeader(
   { leader, isr, elr }: Pick<PartitionState, 'leader' | 'isr' | 'elr'>,
@@ -173,7 +174,7 @@ export function mayRemainLeader(
 }
 
 /**
- * Whether reports from the ISR alone can decide an election (rule 6.5). If so, a leaderless
+ * Whether reports from the ISR alone can decide an election (rule elections-compare-logs). If so, a leaderless
  * partition is only between leaders, because ISR members are alive.
  */
 export function canElectFromIsr({

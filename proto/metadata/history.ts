@@ -1,6 +1,6 @@
 /**
  * Identifies the sequence of metadata changes that a node has applied, so that two nodes can tell
- * whether one is merely behind the other or the metadata has forked (rule B4.21). Raft cannot: a voter
+ * whether one is merely behind the other or the metadata has forked (rule halt-on-forks). Raft cannot: a voter
  * that is restored from an old copy makes the quorum reuse terms and indexes.
  *
  * Each change starts with a running digest of all changes so far. Digests

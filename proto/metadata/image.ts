@@ -50,14 +50,14 @@ export interface MetadataImage {
   /** The settings of `allBrokers` that topics inherit, under the names that topics use. */
   readonly topicDefaults: ReadonlyMap<string, string>;
   readonly topics: PersistentMap<TopicId, TopicImage>;
-  /** Topic IDs by normalized name. The ID, not the name, identifies a topic (rule B2.12). */
+  /** Topic IDs by normalized name. The ID, not the name, identifies a topic (rule topics-have-uuids). */
   readonly topicIds: PersistentMap<string, TopicId>;
   /** Replica counts by broker. Brokers without replicas are absent. */
   readonly hosting: PersistentMap<NodeId, Hosting>;
   readonly partitionCount: number;
   /** The number of partitions without a leader. Each has an election in progress. */
   readonly leaderlessCount: number;
-  /** The first producer ID that has not been allocated (rule B6.1). */
+  /** The first producer ID that has not been allocated (rule producer-ids-never-reused). */
   readonly nextProducerId: ProducerId;
   readonly requests: RequestMemory;
   /** ACLs by `aclKey`. */
@@ -75,7 +75,7 @@ export interface MetadataImage {
 /** The latest incarnation (process) of a registered broker. */
 export interface BrokerImage
   extends Omit<BrokerRegistered, 'storedEpoch' | 'brokerEpoch' | 'storageStamp'> {
-  /** The revision of the registration, so unique and increasing (rule B3.9). */
+  /** The revision of the registration, so unique and increasing (rule broker-epochs-increase). */
   readonly brokerEpoch: BrokerEpoch;
   /** The epoch of the last unfenced incarnation, which the data directory is known to hold. */
   readonly storedEpoch: BrokerEpoch | undefined;
@@ -135,7 +135,7 @@ export interface Hosting {
   readonly secondReplicas: PersistentMap<NodeId, number>;
 }
 
-/** Responses to applied admin requests, so that a retry gets the same response (rule 6.13). */
+/** Responses to applied admin requests, so that a retry gets the same response (rule metadata-through-brokers). */
 interface RequestMemory {
   readonly byId: PersistentMap<string, RememberedRequest>;
   /** Request IDs in commit order, keyed by a counter that runs from `first` to `next - 1`. */
@@ -252,7 +252,7 @@ export function topicNamed(image: MetadataImage, name: string): TopicImage | und
 
 /** Looks up a topic, treating dots and underscores in its name as equal. */
 export function topicByNormalizedName(image: MetadataImage, name: string): TopicImage | undefined {
-  // Avoid normalizing and hashing a hostile name that may be megabytes long (F32).
+  // Avoid normalizing and hashing a hostile name that may be megabytes long (rule huge-names).
   if (name.length > limits.maxTopicNameBytes) return undefined;
   const topicId = image.topicIds.get(normalizeTopicName(name));
   return topicId === undefined ? undefined : image.topics.get(topicId);

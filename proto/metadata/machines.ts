@@ -1,5 +1,5 @@
 /**
- * The machine rule: two replicas of a partition are never placed on the same machine (S43).
+ * The machine rule: two replicas of a partition are never placed on the same machine (rule one-replica-per-machine).
  * Controllers enforce it, and clients follow it when they plan reassignments.
  *
  * A broker can still restart on another machine, next to other replicas of its partitions. Those

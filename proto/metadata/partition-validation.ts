@@ -1,5 +1,6 @@
 /**
- * Validates partition states (invariant S10) and the transitions between them (S9).
+ * Validates partition states (invariant rule replica-sets-agree) and the transitions between them
+ * (rule one-leader-per-epoch).
  *
  * The controller should only produce valid states. Replay checks them again, because one wrong
  * replica set from a controller bug can lose data later.

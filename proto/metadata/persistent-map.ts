@@ -6,7 +6,7 @@
  *
  * Invariants:
  * 1. Iteration follows (hash, key) order regardless of history, which keeps replay deterministic
- *    (rule B4.13). Unsigned 32-bit keys iterate in ascending order.
+ *    (rule deterministic-replay). Unsigned 32-bit keys iterate in ascending order.
  * 2. Only the owner that created a node mutates it, so a map never changes once its owner is
  *    retired.
  */

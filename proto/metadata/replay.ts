@@ -2,7 +2,7 @@
  * Applies committed records to an image. This file defines what each record means.
  *
  * Invariants:
- * 1. Replay is deterministic, so every node computes the same image (rule B4.13).
+ * 1. Replay is deterministic, so every node computes the same image (rule deterministic-replay).
  * 2. A change with an invalid record advances only the revision, and is reported.
  * 3. The input image is never modified.
  */
@@ -282,7 +282,7 @@ function validateAddress(value: BrokerRegistered): string | undefined {
 
 /**
  * Replaces a broker with the result of `change`, which may instead return an error. Records about
- * an earlier incarnation are invalid (rule B3.9).
+ * an earlier incarnation are invalid (rule broker-epochs-increase).
  */
 function updateBroker(
   draft: ImageDraft,
@@ -469,7 +469,7 @@ function setVoters(draft: ImageDraft, voters: MetadataImage['voters']): string |
   return undefined;
 }
 
-/** A block that starts below the next free ID would allocate an ID twice (rule B6.1). */
+/** A block that starts below the next free ID would allocate an ID twice (rule producer-ids-never-reused). */
 function allocateProducerIds(
   draft: ImageDraft,
   { first, count }: ProducerIdsAllocated,

@@ -1,12 +1,12 @@
 /**
- * Charges state to principals, and decides whether a principal may add more (rule S66).
+ * Charges state to principals, and decides whether a principal may add more (rule state-quotas-hold).
  *
  * A pool is the memory for one kind of state in one place: a coordinator partition, a broker, or the
  * cluster's metadata. Each decides alone, so a limit needs no agreement between nodes.
  *
  * Recording a charge never fails. A request calls `check` before it changes anything, and is refused
  * only if it adds bytes. State that is over a lowered limit therefore still loads, and can be updated
- * and deleted (rule S67).
+ * and deleted (rule quotas-never-block-cleanup).
  */
 
 import { principalPrefix } from '../model/access/acls.ts';

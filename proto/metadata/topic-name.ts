@@ -1,5 +1,5 @@
 /**
- * Topic name rules (F19). File paths use topic IDs, never names, so the restrictions only keep
+ * Topic name rules (rule invalid-topic-names). File paths use topic IDs, never names, so the restrictions only keep
  * names safe for tools, logs and metrics.
  */
 import { limits } from '../model/limits/limits.ts';

@@ -19,14 +19,15 @@ export type PartitionNumber = BrandedNumber<'PartitionNumber'>;
 export type TopicId = BrandedString<'TopicId'>;
 /** Assigned at bootstrap. Nodes reject peers with a different cluster ID. */
 export type ClusterId = BrandedString<'ClusterId'>;
-/** Identifies a data directory. A wiped disk gets a new ID (rule B4.9). */
+/** Identifies a data directory. A wiped disk gets a new ID (rule voter-includes-storage-id). */
 export type StorageId = BrandedString<'StorageId'>;
 /**
  * Identifies one run of a process, so that delayed messages from an earlier run can be recognized.
  */
 export type IncarnationId = BrandedString<'IncarnationId'>;
 /**
- * Identifies an idempotent producer. Allocated from committed blocks and never reused (rule B6.1).
+ * Identifies an idempotent producer. Allocated from committed blocks and never reused
+ * (rule producer-ids-never-reused).
  */
 export type ProducerId = BrandedNumber<'ProducerId'>;
 

@@ -8,11 +8,11 @@ import { type BrandedNumber, checkInteger } from './ids.ts';
 
 /** The position of a record in its partition. */
 export type Offset = BrandedNumber<'Offset'>;
-/** Increases with each leader election of a partition (rule B3.1). */
+/** Increases with each leader election of a partition (rule only-controller-elects). */
 export type LeaderEpoch = BrandedNumber<'LeaderEpoch'>;
-/** The version of a partition's metadata. ISR changes compare-and-set on it (rule B3.2). */
+/** The version of a partition's metadata. ISR changes compare-and-set on it (rule proposals-need-current-epochs). */
 export type PartitionEpoch = BrandedNumber<'PartitionEpoch'>;
-/** Identifies a broker registration by the metadata revision that granted it (rule B3.9). */
+/** Identifies a broker registration by the metadata revision that granted it (rule broker-epochs-increase). */
 export type BrokerEpoch = BrandedNumber<'BrokerEpoch'>;
 /** A Raft term of the controller quorum. */
 export type Term = BrandedNumber<'Term'>;

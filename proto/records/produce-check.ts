@@ -1,6 +1,7 @@
 /**
- * Validates a produced batch before it is appended (bad-input cases F14 to F16). This covers the
- * header and checksum. The broker then checks the records with `validateRecords`.
+ * Validates a produced batch before it is appended (rules corrupt-batches, forbidden-batches and
+ * invalid-sequences). This covers the header and checksum. The broker then checks the records with
+ * `validateRecords`.
  *
  * Producers may set only the codec and the transactional attribute. The base offset and leader
  * epoch that they send are overwritten.

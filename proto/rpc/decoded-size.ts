@@ -1,6 +1,6 @@
 /**
  * Estimates the heap usage of a decoded request. Its wire size is a poor measure, because two bytes
- * can decode to a whole object (rule F30).
+ * can decode to a whole object (rule large-pending-requests).
  */
 
 /** Rough cost of one message in a list, including the state that a handler keeps for it. */

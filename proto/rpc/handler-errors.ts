@@ -4,7 +4,7 @@ import type { Logger } from '../runtime/logger.ts';
 
 /**
  * Receives unexpected exceptions from handlers. A HighwaterError is a normal response. Anything
- * else is a bug: it is logged, and the client sees only INTERNAL (rule F26).
+ * else is a bug: it is logged, and the client sees only INTERNAL (rule errors-leak-nothing).
  */
 export interface ErrorSink {
   readonly logger: Logger;

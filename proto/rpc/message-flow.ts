@@ -109,7 +109,7 @@ export class IncomingMessages<Message> {
   }
 }
 
-/** Converts a codec's exception to INVALID_REQUEST (rule F11). */
+/** Converts a codec's exception to INVALID_REQUEST (rule malformed-protobuf). */
 export function toDecodeError(caught: unknown): HighwaterError {
   if (caught instanceof HighwaterError) return caught;
   return new HighwaterError('INVALID_REQUEST', 'the message cannot be decoded', {

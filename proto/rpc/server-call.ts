@@ -43,7 +43,7 @@ interface ServerUnaryOptions {
 
 /**
  * The server side of a unary call. The deadline starts when the headers arrive, so a request that
- * is never completed also times out (rule F6).
+ * is never completed also times out (rule stalled-clients).
  */
 export class ServerUnary<Request, Response> implements ServerTransportListener {
   readonly #method: UnaryMethod<Request, Response>;
@@ -122,7 +122,10 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
     return this.#handler(this.#admit(bytes), this.#options.context);
   }
 
-  /** Decodes the request, unless its connection or principal is over its memory limit (rule F30). */
+  /**
+   * Decodes the request, unless its connection or principal is over its memory limit
+   * (rule large-pending-requests).
+   */
   #admit(bytes: Buffer): Request {
     if (bytes.length <= limits.maxRpcSmallRequestBytes) return this.#decode(bytes);
     const { memory } = this.#options;
@@ -172,7 +175,7 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
 
 /**
  * The state retained while a handler runs. `call` is cleared when the call closes: a write can wait
- * for minutes after its client has left, and must not retain the stream and connection (rule F34).
+ * for minutes after its client has left, and must not retain the stream and connection (rule waiting-writes).
  */
 interface RunningHandler<Response> {
   call: UnaryCall<Response> | undefined;

@@ -1,7 +1,7 @@
 /**
  * Converts between HighwaterError and gRPC statuses. The status details carry the error's code,
  * details and outcome, so these survive the round trip. Any other exception reaches the client only
- * as INTERNAL, without its message (rule F26).
+ * as INTERNAL, without its message (rule errors-leak-nothing).
  *
  * A status without Highwater details comes from a proxy, another server or grpc-js itself, and is
  * mapped by its numeric code.

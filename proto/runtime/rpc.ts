@@ -116,7 +116,7 @@ export interface RpcCallContext {
   readonly signal: AbortSignal;
   /** Milliseconds from the start of the call until the client's or the server's deadline. */
   readonly timeoutMs: number;
-  /** The caller's share of the event loop (rule F29). */
+  /** The caller's share of the event loop (rule fair-event-loop). */
   readonly lane: Lane;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Shares an event loop between control traffic, clients and background work (rule F29).
+ * Shares an event loop between control traffic, clients and background work (rule fair-event-loop).
  *
  * Long synchronous work delays heartbeats and can get a node fenced. So clients and background work
  * together get one budget per tick, and what exceeds it waits in a queue while timers and peer

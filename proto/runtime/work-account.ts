@@ -84,7 +84,7 @@ export class WorkAccount implements Contender {
     this.payer?.charge(usedMs, nowMs);
   }
 
-  /** Queues a task. Returns a function that drops it, and frees the message in it (rule F1). */
+  /** Queues a task. Returns a function that drops it, and frees the message in it (rule oversized-messages). */
   add(connection: object, run: () => void): () => void {
     const work = this.#byConnection.get(connection) ?? {
       tasks: [],

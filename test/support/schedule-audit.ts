@@ -16,7 +16,7 @@ export async function auditSchedule(client: Client, topic = everySecond.topic): 
     const stepMs = timeMs - (occurrences.at(-1) ?? timeMs - 1_000);
     ok(
       stepMs === 1_000,
-      `${stepMs > 0 ? 'S84' : 'S83'} occurrence ${occurrences.length} is ${stepMs} ms after the one before`,
+      `${stepMs > 0 ? 'rule skip-only-late-occurrences' : 'rule occurrences-at-most-once'} occurrence ${occurrences.length} is ${stepMs} ms after the one before`,
     );
     occurrences.push(timeMs);
   }

@@ -21,7 +21,10 @@ const changesPerRequest = 250;
 /** Between two reads of the source's ACLs, however many partitions wait for one. */
 const pauseMs = 50;
 
-/** Holds back records until the ACLs that the source had when they were fetched are in force here (S96). */
+/**
+ * Holds back records until the ACLs that the source had when they were fetched are in force here
+ * (rule mirrored-acls-never-widen).
+ */
 export class AclGate {
   /** The topics whose ACLs are copied. Add a topic before it is created. */
   mirrors: readonly string[] = [];

@@ -246,7 +246,8 @@ export class Mirror {
 
   /**
    * Offsets are committed only once every partition has the records that the source had after they were
-   * read. So even after a forced promotion, no input counts as done whose output is missing (S94).
+   * read. So even after a forced promotion, no input counts as done whose output is missing
+   * (rule mirror-records-before-offsets).
    */
   async #copyOffsets(): Promise<void> {
     const { clock, signal } = this.#clusters;

@@ -82,8 +82,8 @@ export class PartitionPair {
   }
 
   /**
-   * Finds out whether the source still has the history that was copied, by comparing the last records (S92).
-   * Their leader epochs would say so too, but the mirror has its own.
+   * Finds out whether the source still has the history that was copied, by comparing the last records
+   * (rule mirror-keeps-offsets). Their leader epochs would say so too, but the mirror has its own.
    */
   async findStop(): Promise<Stop | undefined> {
     const { source, mirror, stop } = this.state;

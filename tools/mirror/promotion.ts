@@ -205,7 +205,10 @@ async function sample(clusters: Clusters): Promise<Sample & Inspection> {
   return { ...(await clusters.persist(readSourceGroups)), ...(await inspect(clusters, pairs)) };
 }
 
-/** Brings everything up to date that does not depend on whether all records have been copied (S97). */
+/**
+ * Brings everything up to date that does not depend on whether all records have been copied
+ * (rule promotion-is-complete).
+ */
 async function reconcile(clusters: Clusters, last: Sample & Inspection): Promise<Findings> {
   const { groups, topics, partitions } = last;
   const acls = await copyLastAcls(clusters, topics);

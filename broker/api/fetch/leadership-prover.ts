@@ -1,5 +1,5 @@
 /**
- * Proves that a replica was still the leader when a linearizable read arrived (rule 6.7). Without
+ * Proves that a replica was still the leader when a linearizable read arrived (rule broker-leases). Without
  * this, a deposed leader that has not noticed yet could serve stale data.
  *
  * 1. After the read arrives, ask the controller quorum for its committed revision.

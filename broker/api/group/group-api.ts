@@ -448,7 +448,7 @@ export class GroupApi {
 
 /**
  * Remembers completed commits and deletions by request ID. An earlier attempt may still be in the
- * network, and must not be applied after its client has moved on (rule 6.11). Deadlines do not
+ * network, and must not be applied after its client has moved on (rule consumer-groups). Deadlines do not
  * help, since they start on arrival. Memory is enough, because that attempt is bound to this
  * process.
  */

@@ -140,9 +140,9 @@ export class LockApi {
   }
 
   /**
-   * Makes a partition refuse older tokens, and returns an offset above all of their writes (S36).
-   * The linearizable read comes second: it waits for those writes to commit, and proves that no
-   * other leader was accepting more.
+   * Makes a partition refuse older tokens, and returns an offset above all of their writes
+   * (rule fence-stops-older-tokens). The linearizable read comes second: it waits for those writes to
+   * commit, and proves that no other leader was accepting more.
    */
   async fence(context: RequestContext, ref: PartitionRef, guard: LockGuard): Promise<Offset> {
     const { admission, partitions, guards, offsets } = this.#options;

@@ -177,7 +177,7 @@ function queueKey({ hosted: { replica }, header }: AppendCandidate): string {
   return `${replica.topicId}/${replica.partition}/${header.producerId}`;
 }
 
-/** Deduplication comes before every check (rule 6.9), so the replica handles all other batches. */
+/** Deduplication comes before every check (rule idempotent-producers), so the replica handles all other batches. */
 function wouldBeAppended({ hosted: { replica }, header }: AppendCandidate): boolean {
   const verdict = replica.isLeader ? replica.log.checkSequence(header) : undefined;
   // The marker of the producer's previous transaction arrives while the next one is being verified.

@@ -118,7 +118,7 @@ async function awaitSemiSync(
 
 /**
  * Waits exactly as a `semi-sync` write does. Counting replicas is not enough: the semi-sync set
- * must be committed first, or the next election would not consult its members (rule 6.5).
+ * must be committed first, or the next election would not consult its members (rule elections-compare-logs).
  */
 async function attemptSemiSync(
   replica: Partition,

@@ -2,7 +2,7 @@
  * Decides whether a produced batch may enter the log.
  *
  * The topic's settings and the clock may both have changed since a retried
- * batch was first written. They therefore reject only a batch that is certainly new (rule 6.9).
+ * batch was first written. They therefore reject only a batch that is certainly new (rule idempotent-producers).
  */
 
 import { limits } from '../../../proto/model/limits/limits.ts';

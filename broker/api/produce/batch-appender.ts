@@ -282,7 +282,7 @@ function encodeRecords(records: readonly PlainRecord[], nowMs: number): Buffer {
   return shrinkToFit(builder.seal());
 }
 
-/** A duplicate is rejected like any other batch, but never as `not-written` (rule 6.9). */
+/** A duplicate is rejected like any other batch, but never as `not-written` (rule idempotent-producers). */
 function rejectBatch(
   replica: Partition,
   header: BatchHeader,

@@ -2,7 +2,8 @@
  * Authorizes a queue's dead-letter route: the topics that brokers copy dead records from, and the one
  * that they copy them to. Whoever last set either end owns the route.
  *
- * Invariant (S70): a broker copies a record only while the owner may make that copy itself.
+ * Invariant (rule dead-letters-need-permission): a broker copies a record only while the owner may make
+ * that copy itself.
  */
 
 import type { QueueImage } from '../../../proto/metadata/image.ts';

@@ -3,8 +3,9 @@
  * version, which takes effect only if a conditional write replaces exactly the previous one.
  *
  * Invariants:
- * - Only the owner adds or drops points, and only a takeover changes the owner (S88).
- * - The newest point, the newest complete one, the horizon and every held point stay listed (S87).
+ * - Only the owner adds or drops points, and only a takeover changes the owner (rule former-owner-changes-nothing).
+ * - The newest point, the newest complete one, the horizon and every held point stay listed
+ *   (rule keep-what-points-need).
  * - The horizon is a complete point. A partial one may not yet name a copy that was begun for it.
  * - The horizon and the lock epoch only increase.
  */
@@ -129,7 +130,7 @@ export function takeOver(catalog: Catalog, owner: ClusterId, isRestoring: boolea
   };
 }
 
-/** A lock epoch above every token that an owner of the bucket can have issued (S89). */
+/** A lock epoch above every token that an owner of the bucket can have issued (rule restored-tokens-are-higher). */
 export function restoredLockEpoch({ lockEpoch }: Catalog): number {
   return lockEpoch + lockEpochJump;
 }

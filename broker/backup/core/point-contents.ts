@@ -3,7 +3,8 @@
  *
  * A point with gaps is partial. It continues its predecessor there, and names nothing else that is
  * old, so `Garbage` needs no case for it. Work that was done since the last complete point may have
- * its outputs in a gap. A partial point therefore keeps that point's progress, and its inputs (S86).
+ * its outputs in a gap. A partial point therefore keeps that point's progress, and its inputs
+ * (rule restore-skips-no-work).
  */
 
 import type {

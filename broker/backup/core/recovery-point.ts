@@ -51,7 +51,7 @@ function tieredRange(
   return range?.copy === '' && range.tierEpoch === key.tierEpoch ? range : undefined;
 }
 
-/** What no present or future point needs (S87). */
+/** What no present or future point needs (rule keep-what-points-need). */
 export class Garbage {
   readonly #anchors: readonly Point[];
   readonly #horizon: Point | undefined;
@@ -95,7 +95,7 @@ export class Garbage {
 
   /**
    * Whether the manifest is older than the horizon. Its topic is then not merely too new to be named:
-   * the deletion was committed (rule 6.14), unless a quorum recovery has lost the topic.
+   * the deletion was committed (rule explicit-deletion), unless a quorum recovery has lost the topic.
    */
   hasManifest(manifest: Manifest): boolean {
     const root = this.#horizon?.root;
@@ -105,7 +105,7 @@ export class Garbage {
   }
 }
 
-/** Says why `next` may lack records, offsets or jobs that `previous` has, if it may (S90). */
+/** Says why `next` may lack records, offsets or jobs that `previous` has, if it may (rule hold-point-before-loss). */
 export function findLoss(previous: Point, next: Omit<Point, 'entry'>): string | undefined {
   if (previous.root.ownerGeneration !== next.root.ownerGeneration) return undefined;
   if (spansQuorumRecovery(previous.root, next.root)) return 'a quorum recovery';

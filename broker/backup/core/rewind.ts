@@ -12,7 +12,7 @@ export interface RestoredLog {
 /**
  * `epoch` is that of the record before `position`, or 0 if unknown. After an unclean election, other
  * records have taken the offsets beyond that epoch's end. The restored log has epochs of its own, so
- * nobody would notice later, and those records would be skipped (S86).
+ * nobody would notice later, and those records would be skipped (rule restore-skips-no-work).
  */
 export function rewind(position: Offset, epoch: LeaderEpoch, log: RestoredLog): Offset {
   const next = epoch === 0 ? undefined : log.epochs.find((start) => start.epoch > epoch);

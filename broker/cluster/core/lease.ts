@@ -1,5 +1,5 @@
 /**
- * The broker lease: how long a broker may assume that it has not been fenced (rule 6.7).
+ * The broker lease: how long a broker may assume that it has not been fenced (rule broker-leases).
  *
  * The next active controller expires sessions by its own timeout, which may be shorter than this
  * broker's during a rolling change of settings. The shortest timeout that any controller has

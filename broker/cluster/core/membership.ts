@@ -2,12 +2,12 @@
  * The broker's lifecycle state machine: unregistered → registered → stopping → stopped.
  *
  * Invariants:
- * - Heartbeats go to every controller, so a newly elected one already knows this broker (rule 6.8).
+ * - Heartbeats go to every controller, so a newly elected one already knows this broker (rule failure-detection).
  * - The lease counts from the *sending* of the last heartbeat that an active controller with a
- *   majority acknowledged (rule 6.7). However late the response, the lease never outlasts the
+ *   majority acknowledged (rule broker-leases). However late the response, the lease never outlasts the
  *   session timeout at the controller.
  * - The broker epoch is assigned once. If a controller knows a later incarnation, this process
- *   exits (rule B3.9).
+ *   exits (rule broker-epochs-increase).
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type BrokerEpoch, type Revision, type Term, term } from '../../../proto/model/offset.ts';
@@ -157,7 +157,7 @@ export function dueAt(state: MembershipState): number {
 }
 
 /**
- * Checks the lease first, so that work queued during a stall sees that it has expired (rule B3.14).
+ * Checks the lease first, so that work queued during a stall sees that it has expired (rule check-lease-after-stall).
  */
 function onTimer(state: MembershipState, nowMs: number): MembershipEffect[] {
   const effects = checkLease(state, nowMs);
@@ -201,7 +201,7 @@ function onRegistered(
   input: Extract<MembershipInput, { kind: 'registered' }>,
 ): MembershipEffect[] {
   state.registeringAt = undefined;
-  // An incarnation keeps its first broker epoch, so ignore a late response (rule B3.9).
+  // An incarnation keeps its first broker epoch, so ignore a late response (rule broker-epochs-increase).
   if (state.phase !== 'unregistered') return [];
   state.phase = 'registered';
   state.brokerEpoch = input.brokerEpoch;
@@ -227,10 +227,10 @@ function onHeartbeatResponse(
   input: Extract<MembershipInput, { kind: 'heartbeat-response' }>,
 ): MembershipEffect[] {
   const { response, from } = input;
-  // A controller of an earlier term may not know yet that it was deposed (rule B3.5).
+  // A controller of an earlier term may not know yet that it was deposed (rule ignore-older-partition-epochs).
   const isActive = response.isActive && response.term >= state.term;
   const renews = isActive && response.renewsLease;
-  // The lease counts from the request, so it ends before the controller's session (rule B3.13).
+  // The lease counts from the request, so it ends before the controller's session (rule check-lease-after-stall).
   const grant = { fromMs: input.sentMs, revision: response.revision, nowMs: input.nowMs };
   updateLease(state, { from, sessionMs: response.sessionMs }, renews ? grant : undefined);
   state.nextHeartbeatMs = Math.min(

@@ -1,5 +1,5 @@
 /**
- * Tracks the wall clocks that other nodes have reported, to cap the local one (rule B2.11).
+ * Tracks the wall clocks that other nodes have reported, to cap the local one (rule retention-and-resets).
  *
  * Invariant: the confirmed time is never later than the local clock, nor than the latest peer
  * clock. Without samples, as on a single node, it is the local clock.

@@ -1,6 +1,7 @@
 /**
- * Decides when a starting node is ready: once its replicas and its vote are back (rule B4.20). A
- * rolling restart that is paced by `/readyz` then never stops the next node too early.
+ * Decides when a starting node is ready: once its replicas and its vote are back
+ * (rule ready-when-replicas-are-back). A rolling restart that is paced by `/readyz` then never stops the
+ * next node too early.
  *
  * What has come back is never waited for again. Otherwise one node's failure could make the others
  * unready, and a load balancer would drop them all.

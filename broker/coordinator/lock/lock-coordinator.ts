@@ -114,7 +114,10 @@ export class LockCoordinator extends Coordinator<LockTable, LockRecord> {
     throw lockLost(guard);
   }
 
-  /** Throws LOCK_LOST unless the token holds the lock now. Relies on no broker lease (S35). */
+  /**
+   * Throws LOCK_LOST unless the token holds the lock now. Relies on no broker lease
+   * (rule lock-tokens-never-fall).
+   */
   async verify(guard: LockGuard): Promise<void> {
     this.checkReady();
     const isCurrent = liveToken(this.state, guard.name, this.#clock.now()) === guard.token;

@@ -19,7 +19,7 @@ export interface CoordinatorLog {
   readonly epoch: LeaderEpoch;
   /** False once the leader epoch has ended. */
   readonly isLeader: boolean;
-  /** False if another broker may have become the leader without this one knowing (rule 6.7). */
+  /** False if another broker may have become the leader without this one knowing (rule broker-leases). */
   readonly isLeaseHeld: boolean;
   /** Why an append would be rejected now, or undefined if the log is writable. */
   readonly blockedBy: AppendBlocker | undefined;

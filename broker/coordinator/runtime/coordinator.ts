@@ -172,7 +172,10 @@ export abstract class Coordinator<State, Change> {
   }
 }
 
-/** Makes each record update its owner's charge, so that a load arrives at the same charges (rule S68). */
+/**
+ * Makes each record update its owner's charge, so that a load arrives at the same charges
+ * (rule state-keeps-its-owner).
+ */
 function withCharges<State, Change>(
   machine: StateMachine<State, Change>,
   pool: StatePool,

@@ -124,8 +124,8 @@ export class DecisionWriter<Change> {
 
   /**
    * Calls back once this broker is known to be the coordinator: immediately under the lease,
-   * otherwise after committing a no-op. A successor can be elected before the lease ends (rule
-   * 6.8), so a response that safety depends on needs a committed write instead.
+   * otherwise after committing a no-op. A successor can be elected before the lease ends
+   * (rule failure-detection), so a response that safety depends on needs a committed write instead.
    */
   confirmLeadership(done: CommitCallback): void {
     if (this.#log.isLeaseHeld) done(this.#failure);

@@ -2,8 +2,9 @@
  * Replays a coordinator's log, and keeps track of the records that it cannot read.
  *
  * Skipping such a record could lose a lock or the outcome of a transaction, so the coordinator does
- * not serve while one is the latest of its key (rule S64). Any other is harmless, because compaction
- * may remove it at any time. A repair therefore only appends, and replicates like any other change.
+ * not serve while one is the latest of its key (rule unreadable-state-is-not-served). Any other is
+ * harmless, because compaction may remove it at any time. A repair therefore only appends, and replicates
+ * like any other change.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';

@@ -5,9 +5,10 @@
  *
  * A deposed coordinator could admit a write after its successor's marker, so an answer needs a
  * committed write as a proof of leadership. That round trip is saved by *trusting* a coordinator that
- * is at least as recent as the sender of every marker here, since it knows of them all (rule S112).
- * This broker remembers the epochs of the markers that it received. Those that a former leader
- * applied came from coordinators that were elected before this leader, and so are in its metadata.
+ * is at least as recent as the sender of every marker here, since it knows of them all
+ * (rule admit-only-before-markers). This broker remembers the epochs of the markers that it received. Those
+ * that a former leader applied came from coordinators that were elected before this leader, and so are in
+ * its metadata.
  */
 import type {
   VerifyTransactionRequest,

@@ -2,7 +2,7 @@
  * The transactional IDs of one `__transactions` partition.
  *
  * Only an ID with an unfinished transaction is an object. An idle one must be remembered for days, so
- * that it fences its former producers (rule S113), and Flink leaves one behind for every subtask and
+ * that it fences its former producers (rule idle-ids-keep-state), and Flink leaves one behind for every subtask and
  * checkpoint. So every ID has an entry in a `PackedMap`, which an object hides while there is one:
  *
  * | bytes | field |

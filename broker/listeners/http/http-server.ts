@@ -103,7 +103,7 @@ export function createHttpServer(
 /**
  * Runs `listener` for one request per connection at a time. Node emits pipelined requests
  * immediately, thousands per packet, and applies backpressure only once responses pile up. Handling
- * them all at once would defeat the connection limit (rule 6.12).
+ * them all at once would defeat the connection limit (rule bounded-queues).
  */
 export function serializePerConnection(listener: RequestListener): RequestListener {
   const queued = new WeakMap<IncomingMessage['socket'], number>();

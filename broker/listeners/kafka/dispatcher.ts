@@ -246,7 +246,7 @@ export class Dispatcher {
     );
   }
 
-  /** An unexpected exception is logged, and its text is kept from the client (rule F26). */
+  /** An unexpected exception is logged, and its text is kept from the client (rule errors-leak-nothing). */
   #fail({ route, request }: Call, context: KafkaContext, thrown: unknown): Response {
     if (isOperationalError(thrown)) return route.handler.fail(thrown, request, context);
     reportUnexpectedError(this.#options, route.label, thrown);

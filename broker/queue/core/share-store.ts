@@ -242,7 +242,7 @@ export function decideReplace(
 
 /**
  * Starts again at the first unfinished record, after a part of the state was lost. The records of a
- * missing block would otherwise count as finished (rule S65).
+ * missing block would otherwise count as finished (rule coordinator-repair-finishes-no-job).
  */
 export function rewindShare(store: ShareStore, share: string): QueueRecord[] {
   const known = store.heads.get(share) ?? lostHead;

@@ -1,5 +1,5 @@
 /**
- * Decides how a damaged range of a log is repaired with another replica's batches (rule B5.13).
+ * Decides how a damaged range of a log is repaired with another replica's batches (rule repair-from-any-replica).
  *
  * Two logs that have the same epoch at an offset were given the same batch there, so a copy needs
  * neither a leader nor a replica in the ISR. It is *spliced* in, over the damaged bytes alone.
@@ -121,9 +121,9 @@ export function hasAllRecords({ recordCount, lastOffsetDelta }: BatchHeader): bo
 
 /**
  * Whether a follower's older records may include a value whose tombstone was in this batch of its
- * leader's (rule B5.14). Tombstones are dropped only once every replica has them, so such a follower
- * has lost records, whether or not it knows. A suspect one may have lost them long ago, when batches
- * did not yet say that they had tombstones.
+ * leader's (rule deleted-keys-stay-deleted). Tombstones are dropped only once every replica has them, so
+ * such a follower has lost records, whether or not it knows. A suspect one may have lost them long ago,
+ * when batches did not yet say that they had tombstones.
  */
 export function mayHideTombstone(header: BatchHeader, isSuspect: boolean): boolean {
   return hasDroppedTombstones(header) || (isSuspect && !hasAllRecords(header));

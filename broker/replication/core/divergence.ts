@@ -1,5 +1,5 @@
 /**
- * Finds where two logs diverge from their leader epoch histories (rule B2.3, KIP-101, KIP-279).
+ * Finds where two logs diverge from their leader epoch histories (rule find-divergence-by-epoch, KIP-101, KIP-279).
  *
  * The high watermark plays no part. A follower's copy trails what is committed, so truncating to it
  * would lose records.
@@ -43,7 +43,8 @@ export type Agreement =
   { readonly kind: 'agree' } | { readonly kind: 'diverged'; readonly at: EpochEnd };
 
 /**
- * Compares a follower's log tail with the leader's log. Both must be in the same epoch (rule B2.4).
+ * Compares a follower's log tail with the leader's log. Both must be in the same epoch
+ * (rule divergence-from-current-leader).
  *
  * An empty follower has nothing that could differ, wherever its log starts: the records below its
  * start were committed before it deleted them.

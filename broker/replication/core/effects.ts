@@ -49,7 +49,10 @@ export interface AppendReplicated {
   readonly endOffset: Offset;
 }
 
-/** Durably truncate the log, its epoch history and its producer state (rules B2.6, B2.8). */
+/**
+ * Durably truncate the log, its epoch history and its producer state (rules truncation-trims-state and
+ * truncation-is-crash-safe).
+ */
 export interface Truncate {
   readonly kind: 'truncate';
   readonly to: Offset;
@@ -116,9 +119,9 @@ export interface RespondToOpen {
 /**
  * - `start`: the logs agree up to `from`, the follower's log end offset.
  * - `diverged`: the leader's largest epoch not above the follower's last one, and its end offset.
- *   The follower truncates and asks again (rule B2.3).
+ *   The follower truncates and asks again (rule find-divergence-by-epoch).
  * - `reset`: the follower must discard its log and restart it at `logStart`.
- * - `rejected`: an epoch does not match, and neither side changes its log (rule B2.2).
+ * - `rejected`: an epoch does not match, and neither side changes its log (rule ignore-other-epochs).
  */
 export type OpenResponse =
   | {
@@ -177,7 +180,7 @@ export interface Report {
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
   readonly logEnd: Offset;
-  /** Undefined until the replica has verified the current epoch (rule 6.5). */
+  /** Undefined until the replica has verified the current epoch (rule elections-compare-logs). */
   readonly storedEnd: Offset | undefined;
   /** Records below this offset are durably deleted. */
   readonly logStart: Offset;
@@ -197,7 +200,7 @@ export interface Propose {
 
 /**
  * The counterpart of Kafka's AlterPartition request. The controller accepts it only if the leader,
- * partition and broker epochs are all current (rules B3.2, B3.3).
+ * partition and broker epochs are all current (rules proposals-need-current-epochs and reject-ineligible-members).
  *
  * `semiSync` selects what happens to the semi-sync set:
  * - `keep`: add the ISR to it, unless it is empty.
@@ -215,11 +218,11 @@ export interface IsrProposal {
   readonly semiSync: 'keep' | 'open' | 'settle' | 'close';
   /** The k that elections use once this is committed. Applies to `open` and `settle`. */
   readonly semiSyncReplicas: number;
-  /** The ISR member to which an unreachable leader yields leadership (rule B3.20). */
+  /** The ISR member to which an unreachable leader yields leadership (rule isolated-leader-yields). */
   readonly offeredTo?: NodeId | undefined;
 }
 
-/** Report this replica's log position to the controllers for an election (rule 6.5). */
+/** Report this replica's log position to the controllers for an election (rule elections-compare-logs). */
 export interface SendElectionReport {
   readonly kind: 'election-report';
   readonly leaderEpoch: LeaderEpoch;
@@ -242,7 +245,7 @@ interface TransferReady {
   readonly leaderEpoch: LeaderEpoch;
 }
 
-/** The replica has stopped rather than truncate committed records (rule B2.7). */
+/** The replica has stopped rather than truncate committed records (rule never-truncate-committed). */
 interface Halt {
   readonly kind: 'halt';
   readonly reason: 'truncation-below-watermark';

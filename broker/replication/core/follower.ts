@@ -2,13 +2,13 @@
  * The follower role: copies the leader's log and reports its progress.
  *
  * A follower opens a stream with its last epoch and log end offset. If the logs diverge, it
- * truncates and asks again until they agree (rule B2.3). Only then does it accept batches.
+ * truncates and asks again until they agree (rule find-divergence-by-epoch). Only then does it accept batches.
  *
  * Invariants:
- * - Batches and high watermarks are accepted only from a started stream of the current epoch (rule
- *   B2.5).
+ * - Batches and high watermarks are accepted only from a started stream of the current epoch
+ *   (rule divergence-before-watermark).
  * - The log is never truncated below the high watermark, except after an unclean election or a lost
- *   quorum (rule B2.7).
+ *   quorum (rule never-truncate-committed).
  * - No stored end is reported until the verified epoch is durable.
  */
 
@@ -60,7 +60,7 @@ export function openStream(state: PartitionState, role: Follower, effects: Effec
   });
 }
 
-/** Handles the leader's response if it matches the current epoch and stream (rule B2.4). */
+/** Handles the leader's response if it matches the current epoch and stream (rule divergence-from-current-leader). */
 export function onOpenResponse(
   state: PartitionState,
   input: OpenResponded,
@@ -133,7 +133,7 @@ function hasStaleStart(state: PartitionState, role: Follower, leaderStart: Offse
   return hasLostMetadata || (start === end && mayHaveMissedLoss(state, role));
 }
 
-/** Appends batches that continue the log, and closes the stream on any others (rule B2.9). */
+/** Appends batches that continue the log, and closes the stream on any others (rule follower-validates-batches). */
 export function onReplicated(state: PartitionState, input: Replicated, effects: Effect[]): void {
   const { role, log } = state;
   if (role.kind !== 'follower' || role.phase !== 'started') return;
@@ -203,7 +203,7 @@ export function onLeaderReachable(
 }
 
 /**
- * Reports the log's offsets, withholding the stored end until the epoch is verified (rule B2.1).
+ * Reports the log's offsets, withholding the stored end until the epoch is verified (rule report-both-ends).
  */
 export function report(state: PartitionState, role: Follower, effects: Effect[]): void {
   const { log } = state;
@@ -237,7 +237,7 @@ function onDiverged(
   const hasLost = log.end > leaderEnd.endOffset && mayHoldLostRecords(state, role);
   if (hasNoCommonEpoch && leaderEnd.endOffset >= watermark && !hasLost)
     return restartLog(state, role, leaderEnd.endOffset, effects);
-  // Halt instead of discarding committed records (rule B2.7).
+  // Halt instead of discarding committed records (rule never-truncate-committed).
   if (point < watermark && !mayHaveMissedLoss(state, role)) {
     state.role = { kind: 'stopped', reason: 'halted' };
     effects.push({ kind: 'event', event: { event: 'halted', watermark, truncateTo: point } });
@@ -310,7 +310,7 @@ function onReset(state: PartitionState, role: Follower, start: Offset, effects: 
   if (start > log.end || isEmpty) restartLog(state, role, start, effects);
 }
 
-/** Discards the log and restarts it at the offset that the leader named (rule B2.11). */
+/** Discards the log and restarts it at the offset that the leader named (rule retention-and-resets). */
 function restartLog(state: PartitionState, role: Follower, start: Offset, effects: Effect[]): void {
   const { log, watermark } = state;
   // The divergence point is unknown. No copy is kept, since the records have usually just expired.

@@ -47,8 +47,9 @@ export type Input =
   | Stopped;
 
 /**
- * The partition's committed metadata. A lower partition epoch is ignored (rule B3.5). An equal one
- * is applied, because topic settings and broker registrations change without raising it.
+ * The partition's committed metadata. A lower partition epoch is ignored
+ * (rule ignore-older-partition-epochs). An equal one is applied, because topic settings and broker
+ * registrations change without raising it.
  */
 interface MetadataApplied {
   readonly kind: 'metadata';
@@ -82,7 +83,10 @@ export interface Produce {
   readonly isDiskFull: boolean;
 }
 
-/** The result of the idempotence check (rules B6.2, B6.3). Always `fresh` without a producer ID. */
+/**
+ * The result of the idempotence check (rules remember-five-batches and reject-sequence-gaps). Always
+ * `fresh` without a producer ID.
+ */
 export type ProducerVerdict =
   | { readonly kind: 'fresh' }
   | { readonly kind: 'duplicate'; readonly baseOffset: Offset; readonly endOffset: Offset }
@@ -96,7 +100,7 @@ export interface LogStored {
   readonly truncations: number;
 }
 
-/** A `truncate` or `reset` effect is durable (rule B2.8). */
+/** A `truncate` or `reset` effect is durable (rule truncation-is-crash-safe). */
 export interface LogTruncated {
   readonly kind: 'truncated';
   readonly truncations: number;
@@ -201,7 +205,7 @@ export type ProposalOutcome =
   | { readonly kind: 'rejected'; readonly partitionEpoch: PartitionEpoch }
   | { readonly kind: 'unknown' };
 
-/** A planned leadership transfer: block appends until the successor has caught up (rule 6.5). */
+/** A planned leadership transfer: block appends until the successor has caught up (rule elections-compare-logs). */
 export interface TransferRequested {
   readonly kind: 'transfer';
   readonly successor: NodeId;
@@ -213,7 +217,7 @@ interface TransferCancelled {
   readonly kind: 'transfer-cancelled';
 }
 
-/** The broker lease was granted or has expired (rule 6.7). */
+/** The broker lease was granted or has expired (rule broker-leases). */
 interface LeaseChanged {
   readonly kind: 'lease';
   readonly isHeld: boolean;
@@ -223,7 +227,7 @@ interface LeaseChanged {
 export interface TimerFired {
   readonly kind: 'timer';
   readonly nowMs: number;
-  /** The time since the node's timer last fired, excluding process stalls (rule B3.6). */
+  /** The time since the node's timer last fired, excluding process stalls (rule measuring-lag). */
   readonly ableToServeMs: number;
 }
 
@@ -235,7 +239,10 @@ export interface OpenResponded {
   readonly response: OpenResponse;
 }
 
-/** On a follower: batches from the leader, validated for CRC, offsets and epochs (rule B2.9). */
+/**
+ * On a follower: batches from the leader, validated for CRC, offsets and epochs
+ * (rule follower-validates-batches).
+ */
 export interface Replicated {
   readonly kind: 'replicated';
   readonly stream: number;

@@ -3,7 +3,7 @@
  *
  * Under continuous writes, a follower that is slightly slower than the ISR is always just below the
  * high watermark and could never join. Once it has shown that it keeps up, the high watermark
- * therefore waits for it briefly, as if it were a member (rule B1.4).
+ * therefore waits for it briefly, as if it were a member (rule watermark-waits-for-joiners).
  *
  * Invariant: the high watermark waits for one such follower at a time, and only once for a follower
  * that has stalled.
@@ -24,7 +24,10 @@ type Candidate = readonly [NodeId, Progress];
 
 const noCandidates: readonly Candidate[] = [];
 
-/** The followers that have stored up to both the high watermark and the epoch start (rule B3.4). */
+/**
+ * The followers that have stored up to both the high watermark and the epoch start
+ * (rule join-isr-when-caught-up).
+ */
 export function joiners(state: PartitionState, leader: Leader): NodeId[] {
   const requiredEnd = Math.max(state.watermark, leader.epochStart);
   const joining: NodeId[] = [];
@@ -101,7 +104,7 @@ function candidates(state: PartitionState, leader: Leader): readonly Candidate[]
   if (isr.length >= replicas.length) return noCandidates; // The common case, on every report and timer.
   // An uncleanly elected leader admits no follower until it has verified its epoch. That follower
   // could decide an election without this replica, which stays eligible yet may have to empty its
-  // log (rule 6.6).
+  // log (rule replica-eligibility).
   if (predatesUncleanElection(state.verifiedEpoch, state.metadata?.uncleanEpoch))
     return noCandidates;
   const maxLagMs = state.metadata?.settings.maxLagTimeMs ?? Infinity;

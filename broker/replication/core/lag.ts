@@ -1,5 +1,5 @@
 /**
- * Tracks follower lag in time, which decides ISR membership (rules B3.4, B3.6).
+ * Tracks follower lag in time, which decides ISR membership (rules join-isr-when-caught-up and measuring-lag).
  *
  * A follower is caught up as of time `t` once it has stored everything the leader had at `t`. Lag
  * is measured in *serving time*, which excludes the leader's own stalls. Otherwise a paused leader

@@ -6,7 +6,7 @@
  * - The high watermark and acknowledgements count only follower reports made in this epoch, at or
  *   above its start offset.
  * - Requests pending at step-down fail as `maybe-written` and are never completed in a later epoch
- *   (rules B1.5, B1.11).
+ *   (rules ack-all-at-watermark and step-down-fails-writes).
  */
 
 import { sameMembers } from '../../../proto/model/ids.ts';
@@ -108,7 +108,7 @@ export function onTimer(state: PartitionState, timer: TimerFired, effects: Effec
   if (state.role.kind !== 'leader') return;
   const leader = state.role;
   leader.nowMs = timer.nowMs;
-  // Time in which the leader itself was stalled does not count as follower lag (rule B3.6).
+  // Time in which the leader itself was stalled does not count as follower lag (rule measuring-lag).
   leader.servedMs += timer.ableToServeMs;
   if (leader.transfer !== undefined && leader.transfer.deadlineMs <= timer.nowMs) {
     leader.transfer = undefined;
@@ -120,7 +120,7 @@ export function onTimer(state: PartitionState, timer: TimerFired, effects: Effec
   maybePropose(state, leader, effects);
 }
 
-/** Losing the lease fails pending acks=leader requests, which no follower confirms (rule 6.7). */
+/** Losing the lease fails pending acks=leader requests, which no follower confirms (rule broker-leases). */
 export function onLeaseChanged(state: PartitionState, isHeld: boolean, effects: Effect[]): void {
   state.isLeaseHeld = isHeld;
   if (isHeld || state.role.kind !== 'leader') return;
@@ -152,8 +152,9 @@ export function needsTimer(state: PartitionState): boolean {
  * Handles the outcome of the pending ISR proposal.
  *
  * The maximal ISR must cover every set that is or may become committed. A definite rejection
- * therefore withdraws the proposal, but an unknown outcome does not (rule B3.2). An acceptance
- * whose partition epoch is not newer than the known one is stale (rule B3.5).
+ * therefore withdraws the proposal, but an unknown outcome does not (rule proposals-need-current-epochs).
+ * An acceptance whose partition epoch is not newer than the known one is stale
+ * (rule ignore-older-partition-epochs).
  */
 export function onProposalResolved(
   state: PartitionState,
@@ -166,7 +167,7 @@ export function onProposalResolved(
   if (pending === undefined || pending.proposal.proposal !== input.proposal) return;
   const { response } = input;
   if (response.kind === 'accepted') {
-    // Metadata may already have delivered this change or a later one (rule B3.5).
+    // Metadata may already have delivered this change or a later one (rule ignore-older-partition-epochs).
     if (response.partitionEpoch <= committed.partitionEpoch) return;
     adoptCommitted(state, leader, response, effects);
     maybePropose(state, leader, effects);
@@ -202,7 +203,7 @@ export function adoptCommitted(
     effects.push({ kind: 'event', event: { event: 'isr-changed', isr, semiSyncMembers } });
   const minIsr = state.metadata?.settings.minInsyncReplicas ?? 1;
   if (countCopies(state.metadata, isr) < minIsr) {
-    // The high watermark cannot advance below min ISR, so fail now, not by timeout (rule B1.6).
+    // The high watermark cannot advance below min ISR, so fail now, not by timeout (rule reject-below-min-isr).
     failQueue(leader.waiting.all, 'NOT_ENOUGH_REPLICAS_AFTER_APPEND', effects);
   }
 }

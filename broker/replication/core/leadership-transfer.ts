@@ -1,11 +1,11 @@
 /**
  * The two ways in which a live leader gives up a partition.
  *
- * In a *planned transfer* (rule 6.5), the leader stops appending, waits until the successor has
+ * In a *planned transfer* (rule elections-compare-logs), the leader stops appending, waits until the successor has
  * stored everything, and notifies the controller, which only then starts the election. Nothing is
  * truncated, and the partition is leaderless for just one election.
  *
- * A leader *yields* (rule B3.20) when it reaches the controllers but its followers cannot reach it.
+ * A leader *yields* (rule isolated-leader-yields) when it reaches the controllers but its followers cannot reach it.
  * No session expires in that case, so acks=all writes would fail for as long as the network
  * partition lasts. It yields only to a follower that has stored everything read or acknowledged at
  * any level, and its own election report still covers all of that.
@@ -53,7 +53,8 @@ export function onTransferCancelled(state: PartitionState): void {
 }
 
 /**
- * Reports that the successor is ready, once per partition epoch: it counts in no other (rule B3.2).
+ * Reports that the successor is ready, once per partition epoch: it counts in no other
+ * (rule proposals-need-current-epochs).
  */
 export function maybeReportTransferReady(
   state: PartitionState,
@@ -129,7 +130,7 @@ export function mayBeReplaced({ hasReportedReady, pending }: Leader): boolean {
   return hasReportedReady || pending?.mayYield === true;
 }
 
-/** True if the broker lease lets this replica trust its own view of who leads (rule 6.7). */
+/** True if the broker lease lets this replica trust its own view of who leads (rule broker-leases). */
 export function isCoveredByLease({ isLeaseHeld, role }: PartitionState): boolean {
   return isLeaseHeld && !(role.kind === 'leader' && mayBeReplaced(role));
 }

@@ -52,7 +52,7 @@ export function onVerifiedEpochPersisted(
   } else if (role.kind === 'follower' && role.phase === 'started') report(state, role, effects);
 }
 
-/** After a durable truncation, a follower reopens (rule B2.3) and an elected replica leads. */
+/** After a durable truncation, a follower reopens (rule find-divergence-by-epoch) and an elected replica leads. */
 export function onLogTruncated(
   state: PartitionState,
   input: LogTruncated,
@@ -69,7 +69,7 @@ export function onLogTruncated(
     becomeLeader(state, metadata, effects);
 }
 
-/** Advances the log start offset, but never past the high watermark (rule B2.11). */
+/** Advances the log start offset, but never past the high watermark (rule retention-and-resets). */
 export function onLogStartMoved(
   state: PartitionState,
   input: LogStartMoved,

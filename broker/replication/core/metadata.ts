@@ -3,7 +3,7 @@ import type { BrokerEpoch, LeaderEpoch, PartitionEpoch } from '../../../proto/mo
 
 /** The committed metadata of one partition. A higher `partitionEpoch` supersedes a lower one. */
 export interface PartitionMetadata {
-  /** Undefined while an election is open. Applying that fences the previous leader (rule 6.5). */
+  /** Undefined while an election is open. Applying that fences the previous leader (rule elections-compare-logs). */
   readonly leader: NodeId | undefined;
   /** Increases with each election. */
   readonly leaderEpoch: LeaderEpoch;
@@ -25,7 +25,7 @@ export interface PartitionMetadata {
   readonly isr: readonly NodeId[];
   /**
    * The eligible leader replicas. Only a suspect or corrupt replica reads this. A leader cannot
-   * know whether its copy is current, and relies on rule B1.2 instead.
+   * know whether its copy is current, and relies on rule watermark-needs-min-isr instead.
    */
   readonly elr: readonly NodeId[];
   /** Every replica that may hold a record acknowledged at `semi-sync`. Empty if that is unused. */
@@ -40,7 +40,7 @@ export interface PartitionMetadata {
 /** One assigned replica. */
 export interface ReplicaMetadata {
   readonly nodeId: NodeId;
-  /** The registered incarnation. Streams from an earlier one are rejected (rule B3.3). */
+  /** The registered incarnation. Streams from an earlier one are rejected (rule reject-ineligible-members). */
   readonly brokerEpoch: BrokerEpoch;
   /** False if the replica may not join the ISR, as when its broker is fenced or shutting down. */
   readonly isEligible: boolean;

@@ -2,7 +2,7 @@
  * Handles a produce request: rejects it before anything is written, or assigns its offsets and
  * queues it for acknowledgement.
  *
- * Deduplication comes before every other check (rule 6.9), so the leader reports `not-written` only
+ * Deduplication comes before every other check (rule idempotent-producers), so the leader reports `not-written` only
  * if no attempt of the batch is in its log.
  */
 import type { Acks } from '../../../proto/model/acks.ts';
@@ -23,7 +23,7 @@ export function onProduce(state: PartitionState, produce: Produce, effects: Effe
   const { verdict } = produce;
   if (role.kind !== 'leader') return reject(produce, 'NOT_LEADER', effects);
   role.nowMs = produce.nowMs;
-  // Deduplicate first: a rejection would report a batch in the log as not written (rule 6.9).
+  // Deduplicate first: a rejection would report a batch in the log as not written (rule idempotent-producers).
   if (verdict.kind === 'duplicate') return awaitDuplicate(state, produce, verdict, effects);
   const code = checkProduce(state, role, produce);
   if (code !== undefined) return reject(produce, code, effects);
@@ -63,7 +63,7 @@ function append(state: PartitionState, leader: Leader, produce: Produce, effects
   const baseOffset = log.end;
   const endOffset = offsetAfter(baseOffset, produce.count);
   // An epoch enters the history with its first record. The history thus stays a pure function of
-  // the log, and no record exists without its epoch (rule B1.9).
+  // the log, and no record exists without its epoch (rule epoch-before-append).
   if (lastEpoch(log) !== leader.epoch) {
     log.history.push({ epoch: leader.epoch, startOffset: baseOffset });
   }
@@ -172,7 +172,7 @@ function withSemiSyncTimeout(state: PartitionState, waiter: Waiter, nowMs: numbe
   return timeoutAtMs < waiter.deadlineMs ? { ...waiter, deadlineMs: timeoutAtMs } : waiter;
 }
 
-/** Levels that involve no follower depend on the lease (rule 6.7). */
+/** Levels that involve no follower depend on the lease (rule broker-leases). */
 function lacksLease({ isLeaseHeld }: PartitionState, acks: Acks): boolean {
   return !isLeaseHeld && (acks === 'none' || acks === 'leader');
 }

@@ -1,8 +1,9 @@
 /**
  * The leader's tracking of each follower: a validated open request, then that stream's reports.
  *
- * Invariant (rule B1.3): an offset counts only if it was reported in the current leader epoch, on
- * the stream and by the incarnation whose log matched the leader's, and is within the leader's log.
+ * Invariant (rule only-current-progress-counts): an offset counts only if it was reported in the current
+ * leader epoch, on the stream and by the incarnation whose log matched the leader's, and is within the
+ * leader's log.
  */
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { compareTail } from './divergence.ts';
@@ -82,7 +83,7 @@ export function onFollowerReported(
   progress.logStart = reported.logStart;
   const { storedEnd } = reported;
   if (storedEnd === undefined || storedEnd > reported.logEnd) return;
-  // Below the epoch start, the follower has not verified this epoch yet (rule 6.5).
+  // Below the epoch start, the follower has not verified this epoch yet (rule elections-compare-logs).
   if (storedEnd < role.epochStart) return;
   if (storedEnd <= (progress.storedEnd ?? -1)) return;
   progress.storedEnd = storedEnd;
@@ -141,7 +142,7 @@ export function forgetRemovedFollowers(
   }
 }
 
-/** Rejects an open request from another leader epoch or an earlier incarnation (rule B2.2). */
+/** Rejects an open request from another leader epoch or an earlier incarnation (rule ignore-other-epochs). */
 function checkOpen(
   state: PartitionState,
   opened: FollowerOpened,
@@ -160,7 +161,7 @@ function checkOpen(
 
 /**
  * A replica that was reassigned away and back, but has seen neither change, opens with a log that
- * it is about to delete. If it joined the ISR, it could be elected with an empty log (rule B3.16).
+ * it is about to delete. If it joined the ISR, it could be elected with an empty log (rule add-before-removing).
  */
 function mayDeleteItsLog(leader: Leader, { follower, partitionEpoch }: FollowerOpened): boolean {
   if (leader.committed.isr.includes(follower)) return false;

@@ -3,8 +3,8 @@
  *
  * Invariants:
  * - A proposal names the epochs and incarnations it is based on, so that the controller can compare
- *   and set (rules B3.2, B3.3).
- * - A proposed ISR is part of the maximal ISR until the outcome is known (rule B1.1).
+ *   and set (rules proposals-need-current-epochs and reject-ineligible-members).
+ * - A proposed ISR is part of the maximal ISR until the outcome is known (rule watermark-is-lowest-stored-end).
  * - A proposal with an unknown outcome is always retried or superseded.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
@@ -54,7 +54,7 @@ function isrWithoutSidelined(
 }
 
 /**
- * Retries a proposal whose outcome is unknown, or proposes to remove lagging members (rule B3.6).
+ * Retries a proposal whose outcome is unknown, or proposes to remove lagging members (rule measuring-lag).
  */
 export function onProposalTimer(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { pending } = leader;

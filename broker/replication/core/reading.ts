@@ -1,11 +1,11 @@
 /**
- * Decides what a read may see (rule 6.10). Any replica serves records below its own high watermark.
+ * Decides what a read may see (rule follower-reads). Any replica serves records below its own high watermark.
  * Other reads wait or fail, but never wait for a position that has been truncated away.
  *
  * Invariants:
- * - Nothing at or above the high watermark is served (rule B1.10).
+ * - Nothing at or above the high watermark is served (rule election-commits-nothing).
  * - A new leader reports no latest offset until its high watermark reaches the start of its epoch,
- *   so that offset never appears to go backwards (rule B1.8).
+ *   so that offset never appears to go backwards (rule new-leader-withholds-end).
  * - Positions are validated only against the committed part of the epoch history.
  */
 import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
@@ -58,7 +58,7 @@ export function decideRead(state: PartitionState, request: ReadRequest): ReadVer
     replacedAt(state, request.token);
   if (lost !== undefined) return { kind: 'position-lost', divergedAt: lost };
   if (request.offset < log.start) return { kind: 'rejected', code: 'OFFSET_OUT_OF_RANGE' };
-  // Serving from behind the session token would hide what the client has already seen (rule 6.10).
+  // Serving from behind the session token would hide what the client has already seen (rule follower-reads).
   const isBehind = request.token !== undefined && request.token.offset > watermark;
   if (isBehind) return { kind: 'wait', isBehind: true };
   const upTo = offset(Math.min(watermark, request.lastStableOffset ?? Infinity));
@@ -82,7 +82,10 @@ function knowsEnd(state: PartitionState, { position, token, end }: ReadRequest):
   );
 }
 
-/** The offset for "latest", or undefined on a new leader that does not know it yet (rule B1.8). */
+/**
+ * The offset for "latest", or undefined on a new leader that does not know it yet
+ * (rule new-leader-withholds-end).
+ */
 export function latestOffset(state: PartitionState): Offset | undefined {
   const isStale = state.role.kind === 'leader' && !isWatermarkCurrent(state);
   return isStale ? undefined : state.watermark;

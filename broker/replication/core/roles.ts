@@ -4,7 +4,7 @@
  * Invariants:
  * - A role's epoch never exceeds the metadata's leader epoch.
  * - Once a replica has applied "next epoch, no leader", it accepts, sends and acknowledges nothing
- *   in a lower epoch. This makes its election report final (rule 6.5).
+ *   in a lower epoch. This makes its election report final (rule elections-compare-logs).
  */
 import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
@@ -50,7 +50,7 @@ export function onMetadata(
   }
 }
 
-/** True if a suspect replica has rejoined the ISR, which clears its suspect status (rule 6.6). */
+/** True if a suspect replica has rejoined the ISR, which clears its suspect status (rule replica-eligibility). */
 function hasRejoinedIsr(
   self: NodeId,
   before: PartitionMetadata | undefined,
@@ -108,7 +108,7 @@ export function onManifestClaimed(
   resetLog(state, uploaded.endOffset, effects);
 }
 
-/** Fails pending requests and closes the streams of the current role (rule B1.11). */
+/** Fails pending requests and closes the streams of the current role (rule step-down-fails-writes). */
 export function leaveRole(state: PartitionState, effects: Effect[]): void {
   const role = state.role;
   if (role.kind === 'leader') stepDown(state, role, effects);
@@ -124,7 +124,7 @@ function takeRole(state: PartitionState, metadata: PartitionMetadata, effects: E
     if (!state.log.isTruncating && !mustCheckUploaded(state, metadata))
       return becomeLeader(state, metadata, effects);
     // During a truncation, the files still hold the removed records. Leading now would send them to
-    // followers and start the epoch after them (rule B2.8).
+    // followers and start the epoch after them (rule truncation-is-crash-safe).
     state.role = { kind: 'electing', epoch };
     return;
   }
@@ -138,7 +138,7 @@ function takeRole(state: PartitionState, metadata: PartitionMetadata, effects: E
 function enterElection(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): void {
   const limit = electionReportLimit(state);
   // Stop appending, acknowledging and reporting under the old epoch first. Otherwise a record could
-  // be acknowledged that the election report does not cover (rule 6.5).
+  // be acknowledged that the election report does not cover (rule elections-compare-logs).
   leaveRole(state, effects);
   state.role = { kind: 'electing', epoch, electionReportLimit: limit };
   sendElectionReport(state, epoch, effects);

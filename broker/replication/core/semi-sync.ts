@@ -1,6 +1,6 @@
 /**
  * The `semi-sync` acks level: a write is acknowledged once k members of the committed ISR,
- * including the leader, have stored it. k is the topic's `semi.sync.replicas` (rule 6.5).
+ * including the leader, have stored it. k is the topic's `semi.sync.replicas` (rule elections-compare-logs).
  *
  * The committed *semi-sync set* contains every replica that may hold such a record. An election
  * that lacks reports from fewer than k of them therefore includes at least one holder. The set is

@@ -36,13 +36,13 @@ export interface PartitionState {
   persistingEpoch: LeaderEpoch;
   /** The latest unclean epoch at the time the last stream started. Not persisted. */
   followedUncleanEpoch: LeaderEpoch | undefined;
-  /** True if the log may have lost stored records (rule 6.6). Cleared on rejoining the ISR. */
+  /** True if the log may have lost stored records (rule replica-eligibility). Cleared on rejoining the ISR. */
   isSuspect: boolean;
-  /** The replica may not start leading this epoch or a lower one (rule 6.3). Initially -1. */
+  /** The replica may not start leading this epoch or a lower one (rule truncate-by-epoch). Initially -1. */
   forfeitedEpoch: number;
   /** The number of the last stream opened, used to recognize stale responses. */
   streams: number;
-  /** Whether acks=none and acks=leader writes may be accepted (rule 6.7). */
+  /** Whether acks=none and acks=leader writes may be accepted (rule broker-leases). */
   isLeaseHeld: boolean;
   role: Role;
 }
@@ -57,7 +57,7 @@ interface LogState {
   stored: Offset;
   /** The number of truncations so far. Flushes that began before the last one are ignored. */
   truncations: number;
-  /** While a truncation is in flight, nothing is appended or reported (rule B2.8). */
+  /** While a truncation is in flight, nothing is appended or reported (rule truncation-is-crash-safe). */
   isTruncating: boolean;
   /** The epochs that have records. A pure function of the log. */
   history: EpochStart[];
@@ -75,7 +75,7 @@ export type Role =
 interface Electing {
   readonly kind: 'electing';
   readonly epoch: LeaderEpoch;
-  /** Set on a leader that yielded: the highest offset its election report claims (rule B3.20). */
+  /** Set on a leader that yielded: the highest offset its election report claims (rule isolated-leader-yields). */
   readonly electionReportLimit?: Offset | undefined;
 }
 
@@ -87,14 +87,17 @@ export interface Leader {
   readonly epochStart: Offset;
   /** The time of the last input that carried one. */
   nowMs: number;
-  /** Serving time: summed from the timer inputs of this epoch, excluding process stalls (rule B3.6). */
+  /** Serving time: summed from the timer inputs of this epoch, excluding process stalls (rule measuring-lag). */
   servedMs: number;
   readonly followers: Map<NodeId, Progress>;
   /** The replicas assigned at the election that have not opened a stream since. */
   neverOpened: readonly NodeId[];
   /** The last partition epoch that may have removed a replica. See `mayDeleteItsLog`. */
   lastRemovalEpoch: PartitionEpoch;
-  /** A joining follower that holds back the high watermark until a serving time (rule B1.4). */
+  /**
+   * A joining follower that holds back the high watermark until a serving time
+   * (rule watermark-waits-for-joiners).
+   */
   awaited: { readonly node: NodeId; readonly untilMs: number } | undefined;
   committed: CommittedIsr;
   pending: PendingIsr | undefined;
@@ -116,7 +119,10 @@ export interface Leader {
   proposeAfterMs: number;
 }
 
-/** The leader's view of one follower, since its last open request in this epoch (rule B1.3). */
+/**
+ * The leader's view of one follower, since its last open request in this epoch
+ * (rule only-current-progress-counts).
+ */
 export interface Progress {
   /** The incarnation that opened the stream. */
   readonly brokerEpoch: BrokerEpoch;
@@ -128,7 +134,7 @@ export interface Progress {
   /**
    * The stored end when the previous stream broke, until this one delivers new records. Detects a
    * network path that passes small open requests but drops batches. Never used for acknowledgements
-   * (rule B3.20).
+   * (rule isolated-leader-yields).
    */
   stuckAt: Offset | undefined;
   /**
@@ -174,7 +180,7 @@ export interface CommittedIsr {
 export interface PendingIsr {
   readonly kind: 'expand' | 'shrink' | 'open' | 'settle' | 'close' | 'reaffirm';
   readonly proposal: IsrProposal;
-  /** The union of the committed ISR and every undecided one (rule B1.1). */
+  /** The union of the committed ISR and every undecided one (rule watermark-is-lowest-stored-end). */
   readonly maximalIsr: readonly NodeId[];
   /** Members proposed for removal. They do not count toward semi-sync acknowledgements. */
   readonly removed: readonly NodeId[];
@@ -188,7 +194,7 @@ export interface PendingIsr {
   readonly isUncertain: boolean;
   /** An undecided attempt closes the semi-sync set, which blocks semi-sync acknowledgements. */
   readonly mayClose: boolean;
-  /** An undecided attempt yields leadership, so an election may be open (rule B3.20). */
+  /** An undecided attempt yields leadership, so an election may be open (rule isolated-leader-yields). */
   readonly mayYield: boolean;
   /** The largest k of any undecided `settle`. Acknowledgements must already meet it. */
   readonly settlingReplicas: number;

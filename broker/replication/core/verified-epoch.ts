@@ -1,6 +1,6 @@
 /**
  * The *verified epoch* is the highest leader epoch whose start offset this replica's stored log has
- * reached. An epoch starts at its leader's log end offset at election time (rule 6.5).
+ * reached. An epoch starts at its leader's log end offset at election time (rule elections-compare-logs).
  *
  * Elections compare it first. Two simpler choices would lose records:
  * - The epoch of the last record. A leader that appends nothing can still commit records of older

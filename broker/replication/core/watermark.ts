@@ -3,9 +3,9 @@
  * record. Consumers read only below it, and an acks=all write completes when it passes the batch.
  *
  * Invariants:
- * - It never decreases within an epoch (rule B1.7).
+ * - It never decreases within an epoch (rule watermark-never-decreases).
  * - log start offset <= high watermark <= log end offset.
- * - It advances only while the committed ISR meets min ISR (rule B1.2).
+ * - It advances only while the committed ISR meets min ISR (rule watermark-needs-min-isr).
  * - It counts only reports that reach the start of the leader's epoch. Before that, a replica
  *   without the counted records could still win an election.
  */
@@ -28,7 +28,7 @@ export function advanceWatermark(state: PartitionState, leader: Leader, effects:
   }
   if (lowest === undefined) return;
   const joining = leader.awaited && countedEnd(state, leader, leader.awaited.node);
-  if (joining !== undefined && joining <= state.watermark) return; // Rule B1.4.
+  if (joining !== undefined && joining <= state.watermark) return; // Rule watermark-waits-for-joiners.
   raiseWatermark(state, joining !== undefined && joining < lowest ? joining : lowest, effects);
 }
 

@@ -1,4 +1,4 @@
-/** A follower's validation of replicated batches: checksums, offsets and epochs (rule B2.9). */
+/** A follower's validation of replicated batches: checksums, offsets and epochs (rule follower-validates-batches). */
 import { leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
 import { nextBatch } from '../../../proto/records/batch-header.ts';
 import { viewOf } from '../../../proto/records/byte-view.ts';

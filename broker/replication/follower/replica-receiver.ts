@@ -277,7 +277,7 @@ export class ReplicaReceiver {
     );
   }
 
-  /** Closes a stream that delivered invalid data. The replicas then reconnect (rule F25). */
+  /** Closes a stream that delivered invalid data. The replicas then reconnect (rule malformed-peer-data). */
   #abort(message: string): void {
     this.#options.logger.error(
       'leader-frame-rejected',

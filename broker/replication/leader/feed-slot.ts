@@ -46,7 +46,8 @@ export class FeedSlot implements LogSubscriber {
   readonly replica: Replica;
   readonly stream: number;
   /**
-   * The follower's incarnation. A later one can connect while this link looks alive (rule B1.3).
+   * The follower's incarnation. A later one can connect while this link looks alive
+   * (rule only-current-progress-counts).
    */
   readonly brokerEpoch: BrokerEpoch;
   readonly #feed: SlotFeed;

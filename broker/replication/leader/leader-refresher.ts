@@ -6,8 +6,9 @@
  * of proposals at once would form one metadata change that blocks every node's event loop. Each
  * batch therefore waits for the responses to the previous one.
  *
- * The delay is safe, because the controller rejects a member that is fenced or has restarted (rule
- * B3.3). Changes to a partition itself are never delayed, and neither is a partition below min ISR.
+ * The delay is safe, because the controller rejects a member that is fenced or has restarted
+ * (rule reject-ineligible-members). Changes to a partition itself are never delayed, and neither is a
+ * partition below min ISR.
  */
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { PartitionDriver } from '../partition-driver.ts';

@@ -4,7 +4,8 @@
  *
  * Invariants:
  * - The output spans exactly the input's offsets, in order and without gaps.
- * - A batch that producer state remembers keeps its header, so replay is unaffected (rule B6.4).
+ * - A batch that producer state remembers keeps its header, so replay is unaffected
+ *   (rule producer-state-follows-log).
  * - A merged empty batch never spans more than one leader epoch.
  * - A batch that lost a tombstone says so, and ends at an offset that every replica had reached.
  * - A batch that cannot be decoded or rewritten is "stuck" and passes through unchanged. No later

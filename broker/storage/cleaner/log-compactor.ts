@@ -286,8 +286,8 @@ class Compaction {
 
   /**
    * Returns the base offsets of the batches in the producer state at `end`, or at a snapshot
-   * between there and the high watermark. Their headers must survive for replay to work (rule
-   * B6.4).
+   * between there and the high watermark. Their headers must survive for replay to work
+   * (rule producer-state-follows-log).
    */
   async #findRememberedBatches(segments: SegmentSet, end: number): Promise<ReadonlySet<number>> {
     const context = this.#context;

@@ -1,6 +1,6 @@
 /**
  * Slowly re-reads a log's segments to detect corruption: bad framing or checksums, gaps in offsets,
- * and leader epochs that contradict the epoch history (rule B5.4).
+ * and leader epochs that contradict the epoch history (rule verify-every-batch).
  *
  * A segment may be swapped, truncated or deleted during the scan. Corruption is therefore reported
  * only after a second scan, run as an operation of the log, has confirmed it.

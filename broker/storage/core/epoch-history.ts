@@ -1,6 +1,6 @@
 /**
  * The start offset of each leader epoch in a log, like Kafka's leader epoch cache. Truncation is
- * decided by this history, never by the high watermark (rule B2.3). It is saved with each
+ * decided by this history, never by the high watermark (rule find-divergence-by-epoch). It is saved with each
  * checkpoint, and recovery rebuilds the later part from the batches.
  *
  * Epochs strictly increase. Start offsets never decrease and never exceed the log end offset. An
@@ -58,7 +58,7 @@ export function epochAt(history: EpochHistory, at: Offset): LeaderEpoch | undefi
   return undefined;
 }
 
-/** Drops the epochs that start at or above `end`, even if no records are truncated (rule B2.6). */
+/** Drops the epochs that start at or above `end`, even if no records are truncated (rule truncation-trims-state). */
 export function truncateEpochs(history: EpochHistory, end: Offset): EpochHistory {
   const kept = history.filter((entry) => entry.startOffset < end);
   return kept.length === history.length ? history : kept;

@@ -69,7 +69,10 @@ export interface QueueHold {
   readonly extensionMs: number;
 }
 
-/** How much longer than usual the records below `endOffset` must be kept for a queue (S81). */
+/**
+ * How much longer than usual the records below `endOffset` must be kept for a queue
+ * (rule retention-waits-for-queues).
+ */
 export function extensionFor(hold: QueueHold | undefined, endOffset: number): number {
   return hold !== undefined && endOffset > hold.from ? hold.extensionMs : 0;
 }
@@ -101,7 +104,7 @@ export function mayExpire(
 
 /**
  * Returns the log start offset after retention. Whole segments are deleted oldest first, and only
- * below the high watermark (rule B2.11). The active segment expires by time but not by size.
+ * below the high watermark (rule retention-and-resets). The active segment expires by time but not by size.
  */
 export function retentionStart(settings: RetentionSettings, input: RetentionInput): number {
   let total = 0;

@@ -1,6 +1,7 @@
 /**
  * Idempotent producer state. Remembers each producer's latest batches, so that a retry gets the
- * original offset instead of being appended twice (rules B6.2 to B6.4).
+ * original offset instead of being appended twice (rules remember-five-batches, reject-sequence-gaps and
+ * producer-state-follows-log).
  *
  * The remembered batches are derived from the log alone, so all replicas and replays agree on them.
  * Producers expire by *log time*, the largest timestamp seen so far, and the least recently active
@@ -12,7 +13,8 @@
  * A producer with an open transaction neither expires nor is evicted.
  *
  * A producer moves from an object to packed bytes, and with the next snapshot to bytes that need not
- * stay in memory. `log/producer-memory.ts` decides when. No verdict depends on where it is (rule B6.10).
+ * stay in memory. `log/producer-memory.ts` decides when. No verdict depends on where it is
+ * (rule memory-changes-no-verdict).
  */
 
 import { limits } from '../../../proto/model/limits/limits.ts';
@@ -439,7 +441,7 @@ const ringSize = limits.producerBatchesRemembered;
 const emptyRing: readonly number[] = Array.from({ length: ringSize * fieldsPerBatch }, () => 0);
 
 /**
- * The recent batches of one producer in one epoch (rule B6.2). Stored as plain numbers and updated
+ * The recent batches of one producer in one epoch (rule remember-five-batches). Stored as plain numbers and updated
  * in place: with many partitions, per-batch objects would live long enough to be promoted by the
  * GC.
  */

@@ -127,7 +127,7 @@ function describeCause(cause: unknown): string {
 
 /**
  * Writes all buffers or throws. On a full disk, a write first comes up short and only the next one
- * fails with ENOSPC, so this loops until everything is written (rule B5.1).
+ * fails with ENOSPC, so this loops until everything is written (rule write-fully-before-flush).
  *
  * Pass the total length as `bytes`, if known, to save a pass over the buffers.
  */

@@ -11,7 +11,7 @@
  * start read-ahead. That stalls the whole node, so slow calls suspend inlining for a long time.
  *
  * Invariant: a slow disk blocks the event loop for about 1/`cooldownFactor` of the time, however
- * long each call takes. Flushes are never inlined (rule B5.9).
+ * long each call takes. Flushes are never inlined (rule hung-flush-is-fatal).
  */
 import { totalLength } from '../../../proto/model/primitives/buffer-retention.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';

@@ -38,7 +38,7 @@ const defaultThreadPoolSize = 4;
 
 /**
  * Create only one per process, because it limits concurrent fsyncs to half the thread pool. Each
- * fsync blocks a thread, and the rest must stay free for reads, writes and DNS (rule B5.9).
+ * fsync blocks a thread, and the rest must stay free for reads, writes and DNS (rule hung-flush-is-fatal).
  */
 export function nodeFileSystem(options: NodeFileSystemOptions = {}): FileSystem {
   const { threadPoolSize = defaultThreadPoolSize, maxInlineBytes = 0 } = options;

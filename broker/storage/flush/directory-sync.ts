@@ -1,5 +1,5 @@
 /**
- * Creates directories durably. A new entry is durable only once its parent is synced (rule B5.1).
+ * Creates directories durably. A new entry is durable only once its parent is synced (rule write-fully-before-flush).
  */
 import { type FileSystem, FileSystemError } from '../disk/file-system.ts';
 

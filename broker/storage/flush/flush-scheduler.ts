@@ -4,7 +4,7 @@
  * number of batches, and they never fill the thread pool.
  *
  * A failed flush is fatal and never retried: the kernel may have dropped the dirty pages, and would
- * report success the second time (rule B5.2).
+ * report success the second time (rule failed-flush-is-fatal).
  */
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';

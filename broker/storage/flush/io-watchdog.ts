@@ -1,6 +1,6 @@
 /**
  * Detects a hung disk, which would otherwise leave a leader alive but unable to store anything
- * (rule B5.9). Every write, flush and commit is tracked, using a single timer.
+ * (rule hung-flush-is-fatal). Every write, flush and commit is tracked, using a single timer.
  *
  * Time during which the process itself was paused does not count, because the operation's
  * completion may be queued right behind that timer.

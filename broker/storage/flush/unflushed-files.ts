@@ -1,10 +1,10 @@
 /**
  * Tracks and flushes the segment files of one log that have unflushed writes. A new file is durable
- * only once its folder is synced, and a new folder once its parent is (rule B5.1).
+ * only once its folder is synced, and a new folder once its parent is (rule write-fully-before-flush).
  *
  * Files stay open until flushed, because write-back errors are reported only to open handles. A
  * failed flush is fatal and never retried: the kernel may have dropped the dirty pages, and would
- * report success the second time (rule B5.2).
+ * report success the second time (rule failed-flush-is-fatal).
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { LogContext } from '../log-context.ts';
@@ -97,7 +97,7 @@ export class UnflushedFiles {
         await this.#context.watchdog.watch(this.#flushOnce());
       } catch (error) {
         // Never retry: the kernel may have dropped the dirty pages, so a second flush could succeed
-        // without writing them (rule B5.2).
+        // without writing them (rule failed-flush-is-fatal).
         this.#context.onFatal(error);
         throw error;
       }
@@ -131,7 +131,7 @@ export class UnflushedFiles {
     this.#isNewFolder = false;
 
     for (const { segment } of flushed) await segment.sync();
-    // A new file survives a crash only once its directory entry does (rule B5.1).
+    // A new file survives a crash only once its directory entry does (rule write-fully-before-flush).
     if (hadNewFile) await this.#context.fs.syncDirectory(this.#folder);
     if (hadNewFolder) await this.#context.folders.flush();
 

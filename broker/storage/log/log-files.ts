@@ -3,7 +3,7 @@
  * until the log is unloaded.
  *
  * At most one load runs at a time, because loading trims files. A load that fails with an I/O error
- * is retried by the next caller, except that a failed sync is fatal (rule B5.2). A CORRUPT_LOG
+ * is retried by the next caller, except that a failed sync is fatal (rule failed-flush-is-fatal). A CORRUPT_LOG
  * failure is remembered until a truncation or a repair changes the files.
  */
 
@@ -155,7 +155,7 @@ export class LogFiles {
     if (last === undefined) return false;
     void this.#context.indexes.remove(this.#log.key, 0, last.endOffset);
     await this.#context.fs.syncDirectory(this.#log.folder).catch((error: unknown) => {
-      // A later sync could succeed without persisting a segment created meanwhile (rule B5.2).
+      // A later sync could succeed without persisting a segment created meanwhile (rule failed-flush-is-fatal).
       if (error instanceof FileSystemError && error.errno === 'EIO') this.#context.onFatal(error);
       throw error;
     });

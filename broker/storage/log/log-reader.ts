@@ -1,6 +1,6 @@
 /**
  * Reads whole batches from segment files. Every returned batch is verified first, and corruption
- * fails the read with CORRUPT_LOG (rule B5.4).
+ * fails the read with CORRUPT_LOG (rule verify-every-batch).
  *
  * The reader remembers where recent reads ended, so a sequential consumer needs no index lookup. Its
  * reads run on the event loop while they hit the page cache, and get read-ahead once they do not.
@@ -221,7 +221,10 @@ export class LogReader {
     }
   }
 
-  /** A first block that ends in damage is served only once the other replicas have been asked (rule B5.13). */
+  /**
+   * A first block that ends in damage is served only once the other replicas have been asked
+   * (rule repair-from-any-replica).
+   */
   #mayBeOtherLog({ segmentBase, position }: LogPosition): boolean {
     if (!isInFirstBlock(segmentBase, position)) return false;
     return this.#log.damagedRanges?.[0]?.trustsFirstBlock !== true;

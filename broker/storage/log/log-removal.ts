@@ -3,7 +3,7 @@
  *
  * A deletion atomically replaces the log's metadata with a pending-removal entry, then deletes the
  * files. After a crash, that entry distinguishes the leftovers from a folder that has lost its
- * metadata, which must be kept (rule B3.17).
+ * metadata, which must be kept (rule quarantine-unknown-data).
  */
 
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';

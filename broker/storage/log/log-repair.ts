@@ -1,7 +1,7 @@
 /**
  * The file operations with which a log's damaged batches are found, read around and repaired.
  *
- * A crash at any step leaves no less intact data than before (rule B5.13). A splice overwrites only
+ * A crash at any step leaves no less intact data than before (rule repair-from-any-replica). A splice overwrites only
  * damaged bytes, and a replacement is flushed to files of its own before it is swapped in.
  */
 import { type Offset, offset } from '../../../proto/model/offset.ts';
@@ -235,7 +235,7 @@ export class LogRepair {
         await write(file);
         const flushes = [file.sync(), fs.syncDirectory(this.log.folder), folders.flush()];
         await watchdog.watch(Promise.all(flushes)).catch((error: unknown) => {
-          onFatal(error); // Rule B5.2.
+          onFatal(error); // Rule failed-flush-is-fatal.
           throw error;
         });
       } finally {

@@ -84,7 +84,7 @@ export interface LogFailure {
 export interface LogListener {
   /** The stored end advanced, or moved back because of a truncation. */
   onStored(storedEnd: Offset): void;
-  /** The replica must stop leading in its current epoch (rule 6.3). */
+  /** The replica must stop leading in its current epoch (rule truncate-by-epoch). */
   onFailure(failure: LogFailure): void;
   /** Producer state has been replayed, so the last stable offset is known again. */
   onProducersReplayed?(): void;
@@ -113,7 +113,7 @@ export interface FileChange {
 }
 
 /**
- * How a follower's records relate to the log of one epoch's leader (rule B5.14).
+ * How a follower's records relate to the log of one epoch's leader (rule deleted-keys-stay-deleted).
  * - `copied`: they all came from that leader.
  * - `outdated`: the leader may have dropped a tombstone for one of them, so they must be replaced.
  */
@@ -308,7 +308,7 @@ export class PartitionLog {
     this.markChanged();
   }
 
-  /** Durably starts an epoch at the log end. A leader awaits this before appending (rule B1.9). */
+  /** Durably starts an epoch at the log end. A leader awaits this before appending (rule epoch-before-append). */
   async beginEpoch(epoch: LeaderEpoch): Promise<void> {
     this.#setEpochs(beginEpoch(this.epochs, epoch, this.#logEndOffset));
     await this.saveMetadata();
@@ -687,7 +687,7 @@ export class PartitionLog {
 
   /**
    * Durably truncates the log, its epochs and its producer state to the batch boundary at or below
-   * `to`, and returns the new log end offset (rule B2.6). Truncating below the high watermark
+   * `to`, and returns the new log end offset (rule truncation-trims-state). Truncating below the high watermark
    * requires `keepCopy`, which first copies the removed bytes to the `kept` directory.
    */
   truncateTo(to: Offset, { keepCopy }: { readonly keepCopy: boolean }): Promise<Offset> {
@@ -706,7 +706,7 @@ export class PartitionLog {
     });
   }
 
-  /** Discards all records and restarts the log, empty, at `start` (rule B2.11). */
+  /** Discards all records and restarts the log, empty, at `start` (rule retention-and-resets). */
   resetTo(start: Offset): Promise<void> {
     return this.#runTruncation(() => this.#writer.exclusive(() => this.#reset(start)));
   }
@@ -801,7 +801,7 @@ export class PartitionLog {
 
   /**
    * Commits the intent, truncates the files, then clears the intent. Recovery finishes an
-   * interrupted truncation, which is safe to repeat as nothing is appended meanwhile (rule B2.8).
+   * interrupted truncation, which is safe to repeat as nothing is appended meanwhile (rule truncation-is-crash-safe).
    */
   async #commitTruncation(bounds: LogBounds, changes: LogChanges): Promise<void> {
     const { fs, handles, journal } = this.#context;
@@ -841,7 +841,7 @@ export class PartitionLog {
 
   /**
    * Discards the batches above `end` and rejects appends until the log is repaired. A full disk may
-   * be temporary. Any other I/O error is fatal to the node (rules B5.2, B5.3).
+   * be temporary. Any other I/O error is fatal to the node (rules failed-flush-is-fatal and disk-reserve).
    */
   #fail(error: unknown, end: Offset): void {
     const code = failureCode(error);
@@ -952,7 +952,7 @@ export class PartitionLog {
    * returns the resulting log start offset.
    *
    * Consecutive queued deletions are coalesced. Each costs several flushes, so they would otherwise
-   * pile up ahead of truncations and checkpoints, and keep running through a pause (rule B3.4).
+   * pile up ahead of truncations and checkpoints, and keep running through a pause (rule join-isr-when-caught-up).
    */
   async deleteRecords(to: Offset): Promise<Offset> {
     // This request may be rejected, and must not fail others with it.

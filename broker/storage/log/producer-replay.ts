@@ -1,6 +1,6 @@
 /**
  * Rebuilds producer state from the latest usable snapshot plus the batches after it.
- * Without a snapshot, the whole log is replayed (rule B6.4).
+ * Without a snapshot, the whole log is replayed (rule producer-state-follows-log).
  *
  * A corrupt batch is skipped unless its header is plausible: a wrong sequence would make new batches
  * count as retries. Skipping normally costs only deduplication. In a log with transactions it could

@@ -114,7 +114,7 @@ export async function redoJournal(options: RedoOptions): Promise<RedoResult> {
     const storedTo = await redoRuns(options, runs);
     // An unreadable sector may have held stored records.
     const isDamaged = hasLostBlocks || unreadable.size > 0;
-    // The block after the last valid one may be torn, so its sequence is never reused (rule B5.5).
+    // The block after the last valid one may be torn, so its sequence is never reused (rule recover-from-checkpoint).
     const skipped = isDamaged ? sequencesSkippedAfterDamage : 1;
     return {
       nextSequence: last + 1 + skipped,

@@ -1,8 +1,9 @@
 /**
  * Recovers one log after a crash. Every batch above the checkpoint end is verified, and the log is
  * truncated at the first invalid one. If that is corruption rather than a torn write, the bytes are
- * copied first and the log is marked as damaged (rules B4.15, B5.5). Corruption that intact batches
- * follow is left in place, to be repaired from other replicas (rule B5.13).
+ * copied first and the log is marked as damaged (rules torn-tail-or-corruption and
+ * recover-from-checkpoint). Corruption that intact batches follow is left in place, to be repaired from
+ * other replicas (rule repair-from-any-replica).
  *
  * The epoch history and producer state are rebuilt from the batches. Afterwards the files and
  * metadata are consistent and durable, and the active flag is cleared.
@@ -83,7 +84,7 @@ export async function recoverLog(
     stored !== 'damaged' && !input.hadMissingFiles && reachesCheckpointEnd(files, known);
   const from = isReachable ? known : rewindToOldestFile(known, files);
   const tail = await scan(context, from, files, known);
-  // A log that ends below the offset at which its epoch was verified has lost records (rule 6.6).
+  // A log that ends below the offset at which its epoch was verified has lost records (rule replica-eligibility).
   const lostVerified = tail.end.offset < (known.verifiedEnd ?? 0);
   const isComplete = isReachable && !lostVerified;
   const isKnownGood = isComplete && !input.isJournalDamaged;
@@ -184,7 +185,7 @@ async function scan(
 /**
  * No checksum covers a batch's epoch, and only the next batch would contradict a raised one. So a last
  * batch counts as invalid if it is alone in an epoch that was not saved. Version 0.1.0 saved epochs
- * later, but acknowledged no batch before it had saved the verified epoch (rule 6.5).
+ * later, but acknowledged no batch before it had saved the verified epoch (rule elections-compare-logs).
  */
 function withoutUnknownEpoch(
   tail: TailScan,
@@ -503,7 +504,7 @@ const rewriteFlushBytes = 32 * 1024 * 1024;
  * Reads a segment for recovery, writing back exactly the bytes that it reads.
  *
  * After a failed fsync, the kernel keeps serving pages that it will never write, and reports
- * success to the next process (rule B5.2). Rewriting makes them dirty again. This is always done,
+ * success to the next process (rule failed-flush-is-fatal). Rewriting makes them dirty again. This is always done,
  * because a failing disk may not have recorded that it failed.
  */
 class RewritingReader implements Pick<FileHandle, 'read'> {

@@ -3,7 +3,7 @@
  * and recovers the logs that were active when the last process ended. Idle logs are not opened.
  *
  * The rows of the store and the files must account for each other. Where they do not, either may be
- * the damaged one, so the files are kept and recovered (rule B5.10).
+ * the damaged one, so the files are kept and recovered (rule missing-log-is-lost).
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
@@ -112,7 +112,7 @@ async function restoreCleanShutdown(
 
 /**
  * Finds non-empty logs whose folder is gone. An idle log is otherwise trusted without a look at its
- * files, so its replica could lead or stay in the ISR with no data (rule B3.18).
+ * files, so its replica could lead or stay in the ISR with no data (rule failed-directory-stays-offline).
  *
  * Throws if no folder is left at all, which suggests an unmounted disk rather than data loss.
  */

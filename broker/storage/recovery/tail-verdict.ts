@@ -1,6 +1,6 @@
 /**
- * Decides whether the invalid bytes at the end of a log are a torn write or corruption (rules
- * B4.15, B5.5).
+ * Decides whether the invalid bytes at the end of a log are a torn write or corruption
+ * (rules torn-tail-or-corruption and recover-from-checkpoint).
  *
  * A torn write was never acknowledged and can simply be truncated. Invalid bytes followed by a
  * valid batch are corruption: they may have been acknowledged, so the replica becomes suspect.

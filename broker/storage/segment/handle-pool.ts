@@ -1,5 +1,5 @@
 /**
- * The open segment files of all logs, within one budget of file descriptors (rule B5.15). Idle handles
+ * The open segment files of all logs, within one budget of file descriptors (rule descriptor-budget). Idle handles
  * are kept in a bounded LRU list, so that repeated reads do not reopen their file.
  *
  * At the budget, a lease waits its turn while the pool closes an idle file, or else takes back the
@@ -238,7 +238,7 @@ export class HandlePool {
     const closing = holder.isDirty ? this.#flushes.run(giveBack) : giveBack();
     closing.catch((cause: unknown) => {
       const message = `cannot flush a segment before closing it: ${String(cause)}`;
-      this.#budget?.onFatal(new HighwaterError('STORAGE_ERROR', message, { cause })); // Rule B5.2.
+      this.#budget?.onFatal(new HighwaterError('STORAGE_ERROR', message, { cause })); // Rule failed-flush-is-fatal.
     });
   }
 

@@ -182,7 +182,7 @@ export interface BatchExpectation {
 
 /**
  * Returns why a batch read from disk is invalid, or undefined. The checksum does not cover the base
- * offset or leader epoch, so those are checked against the previous batch (rule B5.4).
+ * offset or leader epoch, so those are checked against the previous batch (rule verify-every-batch).
  */
 export function checkBatch(
   bytes: Buffer,

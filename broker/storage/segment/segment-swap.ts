@@ -43,7 +43,7 @@ export async function swapIn(log: LogFolder, file: SwapFile, replaced: number): 
   await finishSwap(log, swap);
 }
 
-/** Whether the error is harmless: the disk is healthy and no segment was changed (rule B5.2). */
+/** Whether the error is harmless: the disk is healthy and no segment was changed (rule failed-flush-is-fatal). */
 export function failedBeforeSwap({ errno, operation, path }: FileSystemError): boolean {
   if (errno === 'EIO' || errno === 'EROFS') return false;
   return operation === 'open' || (operation === 'rename' && path.endsWith('.cleaned'));

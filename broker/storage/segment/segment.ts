@@ -179,7 +179,7 @@ export class ActiveSegment implements LeaseHolder {
     }
   }
 
-  /** Truncates the file to its last whole batch (rule B5.3). */
+  /** Truncates the file to its last whole batch (rule disk-reserve). */
   async discardPartialWrite(): Promise<void> {
     if (!this.#mayHavePartialWrite) return;
     this.#lease ??= await this.#handles.lease(this.path, 'create');

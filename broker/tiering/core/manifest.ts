@@ -3,7 +3,7 @@
  * version, which takes effect only if a conditional write replaces exactly the previous one.
  *
  * Invariants:
- * - The listed objects cover [retainedOffset, endOffset) without a gap or an overlap (S38).
+ * - The listed objects cover [retainedOffset, endOffset) without a gap or an overlap (rule manifest-is-contiguous).
  * - Both offsets only increase, so the record at an uploaded offset never changes.
  * - The start offset lies between them. The records below it are kept only for recovery points.
  * - An object is listed first by the version whose sequence is in its name, or never.

@@ -54,7 +54,7 @@ export function hasGap({ startOffset, endOffset }: Manifest, localStart: Offset)
 }
 
 /**
- * The offset below which a replica may delete its local records (S37). A replica from a history
+ * The offset below which a replica may delete its local records (rule local-or-in-manifest). A replica from a history
  * that an unclean election has lost keeps them: its epochs are the only evidence that it diverges.
  */
 export function deletableEnd(
@@ -96,8 +96,9 @@ export function expiredEnd(
 }
 
 /**
- * Whether an object that `manifest` does not list can never be listed (S39). This holds however old
- * the manifest is, so neither a clock nor a deposed leader can cause a wrong deletion.
+ * Whether an object that `manifest` does not list can never be listed (rule listed-objects-never-change).
+ * This holds however old the manifest is, so neither a clock nor a deposed leader can cause a wrong
+ * deletion.
  */
 export function isAbandoned(objectSequence: number, manifest: Manifest): boolean {
   return objectSequence <= manifest.sequence;

@@ -1,7 +1,7 @@
 /**
  * Decides how much of a transform's transaction may commit. Part of a transaction cannot be rolled
- * back, and a committed offset covers every record before it. Hence rule S85: a transaction commits
- * the offsets of its leading finished records, and only if it holds no other output.
+ * back, and a committed offset covers every record before it. Hence rule transform-commits-one-attempt: a
+ * transaction commits the offsets of its leading finished records, and only if it holds no other output.
  */
 
 /** The progress of one input record in the current transaction. */

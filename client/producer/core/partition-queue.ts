@@ -3,12 +3,12 @@
  *
  * Invariants:
  * 1. Batches are sent in order, at most `maxProducerInFlight` counted from the oldest
- *    unacknowledged one (rule B6.5).
+ *    unacknowledged one (rule five-batches-in-flight).
  * 2. After a rejection nothing is sent until every in-flight batch has a response. Retries then
  *    start from the first, which preserves order.
  * 3. A batch that may have been written is retried only with the same sequence, so it is written
- *    once (rule B6.2). If the broker has lost that sequence, the batch fails as `maybe-written`,
- *    while batches that were certainly not written continue in the next producer epoch (rule B6.3).
+ *    once (rule remember-five-batches). If the broker has lost that sequence, the batch fails as `maybe-written`,
+ *    while batches that were certainly not written continue in the next producer epoch (rule reject-sequence-gaps).
  * 4. A batch fails as `not-written` only if that is certain for every attempt.
  */
 import {
@@ -281,7 +281,7 @@ export class PartitionQueue<Waiters extends Splittable<Waiters>> {
       if (batch.state === 'rejected') batch.state = 'ready';
       // A batch that was already reported as expired must not be sent again.
       const isExpired = batch.isReported && batch.state === 'ready';
-      // Resending a possibly written batch under a new sequence could duplicate it (rule B6.3).
+      // Resending a possibly written batch under a new sequence could duplicate it (rule reject-sequence-gaps).
       if (!batch.mayBeWritten && !isExpired) continue;
       this.#remove(batch);
       if (!batch.isReported) failed.push({ batch, error: sequenceLostError(batch) });

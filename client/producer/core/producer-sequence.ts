@@ -1,6 +1,6 @@
 /**
  * The idempotent producer's sequence numbers for one partition. They count records and start at 0
- * in each producer epoch (rule B6.2). A broken sequence is abandoned by bumping the epoch. The
+ * in each producer epoch (rule remember-five-batches). A broken sequence is abandoned by bumping the epoch. The
  * broker then rejects delayed batches from the old epoch, so they cannot land after newer ones.
  */
 import type { BatchSequence, ProducerBatch } from './producer-batch.ts';
@@ -17,7 +17,8 @@ const sequenceModulus = 2 ** 31;
 /** The epoch is a signed 16-bit field. */
 const maxEpoch = 2 ** 15 - 1;
 /**
- * Half of the brokers' producer expiry (rule B6.4), to allow for clock skew and future timestamps.
+ * Half of the brokers' producer expiry (rule producer-state-follows-log), to allow for clock skew and
+ * future timestamps.
  */
 const maxIdleMs = 12 * 3_600_000;
 

@@ -3,7 +3,7 @@
  *
  * A position is not enough to detect a new leader that never saw an epoch and has older records in
  * its place, because a position's epoch may be later than that of its record. Nor would it say
- * where to resume (rule B6.8).
+ * where to resume (rule positions-have-epochs).
  */
 
 /** `from` is the offset of the first record that was read in `epoch`. */

@@ -4,8 +4,8 @@
  * Invariants:
  * 1. The commit index never decreases.
  * 2. A leader commits by counting replicas only for entries of its own term. Earlier entries are
- *    committed indirectly (Raft paper figure 8, rule B4.4).
- * 3. A leader counts itself only up to its flushed index (rule B4.3).
+ *    committed indirectly (Raft paper figure 8, rule commit-only-current-term).
+ * 3. A leader counts itself only up to its flushed index (rule flush-entries-before-ack).
  */
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type LogIndex, logIndex } from '../../../proto/model/offset.ts';

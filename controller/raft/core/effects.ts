@@ -16,7 +16,7 @@ export interface Snapshot extends SnapshotHead {
 }
 
 export type PersistEffect =
-  /** Writes the term, vote and damage marker atomically (rule B4.1). */
+  /** Writes the term, vote and damage marker atomically (rule durable-term-and-vote). */
   | { readonly kind: 'persist-hard-state'; readonly hard: HardState }
   /** `lastTerm` is the term of the entry before `from`. */
   | { readonly kind: 'truncate'; readonly from: LogIndex; readonly lastTerm?: Term }
@@ -29,7 +29,7 @@ export type PersistEffect =
 export interface SendEffect {
   readonly kind: 'send';
   readonly message: Envelope;
-  /** True if the message claims nothing about the sender's disk (rule B4.3). */
+  /** True if the message claims nothing about the sender's disk (rule flush-entries-before-ack). */
   readonly isBeforeFlush: boolean;
 }
 

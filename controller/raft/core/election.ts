@@ -2,12 +2,13 @@
  * Leader election: campaigning and voting.
  *
  * A member first runs a pre-vote, and increments its term only if a majority would vote for it. A
- * partitioned member can therefore rejoin without deposing a healthy leader (rule B4.5).
+ * partitioned member can therefore rejoin without deposing a healthy leader (rule pre-vote-changes-nothing).
  *
  * Invariants:
- * 1. A member votes at most once per term, and persists the vote before sending it (rule B4.1).
+ * 1. A member votes at most once per term, and persists the vote before sending it (rule durable-term-and-vote).
  * 2. A member votes only for candidates whose log is at least as up to date as its own.
- * 3. A member with a damaged log does not campaign, and votes only as its whole log would have (rule B4.12).
+ * 3. A member with a damaged log does not campaign, and votes only as its whole log would have
+ *    (rule damaged-voter-never-leads).
  */
 import { term as makeTerm } from '../../../proto/model/offset.ts';
 import { becomeLeader } from './leader.ts';
@@ -97,7 +98,7 @@ export function onPreVoteResponse(
 }
 
 export function onVoteRequest(ctx: StepContext, message: Envelope, request: VoteRequest): void {
-  // While the leader is alive, removed or unknown members must not raise the term (rule B4.10).
+  // While the leader is alive, removed or unknown members must not raise the term (rule outsiders-cannot-raise-term).
   if (!request.isTransfer && hasRecentLeaderContact(ctx)) return;
   adoptTerm(ctx, message.term);
   const { hard, role } = ctx.state;
@@ -109,7 +110,7 @@ export function onVoteRequest(ctx: StepContext, message: Envelope, request: Vote
     persistHardState(ctx, { ...hard, vote: message.from });
     patch(ctx, { electionDueAt: nextElectionAt(ctx) });
   }
-  // Respond only after the flush, or a restart could lead to a second vote (rule B4.1).
+  // Respond only after the flush, or a restart could lead to a second vote (rule durable-term-and-vote).
   send(ctx, message.from, { kind: 'vote-response', isGranted });
 }
 
@@ -167,7 +168,7 @@ function maybeBecomeCandidate(ctx: StepContext): void {
 }
 
 /**
- * Increments the term and votes for itself. Both are flushed before requests go out (rule B4.1).
+ * Increments the term and votes for itself. Both are flushed before requests go out (rule durable-term-and-vote).
  */
 function becomeCandidate(ctx: StepContext, isTransfer: boolean): void {
   const { self, hard, log } = ctx.state;

@@ -4,7 +4,7 @@
  * Invariants:
  * 1. Entries at or below the commit index are never truncated.
  * 2. Entries are appended only if the preceding entry matches (the Log Matching property).
- * 3. The response is sent only after the entries are flushed (rule B4.3).
+ * 3. The response is sent only after the entries are flushed (rule flush-entries-before-ack).
  */
 
 import { invariant } from '../../../proto/model/invariant.ts';
@@ -54,7 +54,7 @@ export function onAppendRequest(ctx: StepContext, message: Envelope, request: Ap
 
 /**
  * Marks the log as damaged if it lacks entries that it once had, as after a restore from an old copy.
- * The member has then forgotten an unknown number of entries and terms (rule B4.22).
+ * The member has then forgotten an unknown number of entries and terms (rule detect-rolled-back-voters).
  */
 export function onWasStored(ctx: StepContext, had: LogIndex): void {
   const { hard, log } = ctx.state;
@@ -66,8 +66,9 @@ export function onWasStored(ctx: StepContext, had: LogIndex): void {
 }
 
 /**
- * Clears the damage marker once the leader has replaced all possibly lost entries (rule B4.12). If
- * their extent is unknown, that is when the log has all that the leader has committed in its term.
+ * Clears the damage marker once the leader has replaced all possibly lost entries
+ * (rule damaged-voter-never-leads). If their extent is unknown, that is when the log has all that the
+ * leader has committed in its term.
  */
 export function maybeClearDamage(
   ctx: StepContext,
@@ -104,7 +105,7 @@ function matchingPrefixEnd(state: RaftState, { previous }: AppendRequest): LogIn
 
 /**
  * Reports whether a position in the leader's log contradicts a committed entry. Only a quorum that
- * has lost committed entries can elect such a leader (rule B4.21).
+ * has lost committed entries can elect such a leader (rule halt-on-forks).
  */
 export function reportsConflict(
   ctx: StepContext,
@@ -146,7 +147,7 @@ export function appendEntries(ctx: StepContext, entries: readonly LogEntry[]): v
   ctx.effects.push({ kind: 'append', entries: missing });
 }
 
-/** Truncating a configuration entry restores the previous configuration (rule B4.7). */
+/** Truncating a configuration entry restores the previous configuration (rule one-voter-change-at-a-time). */
 function truncate(ctx: StepContext, from: LogIndex): void {
   const { log, commitIndex, configurations, flushedIndex } = ctx.state;
   invariant(from > commitIndex, 'committed Raft entries must not be truncated');

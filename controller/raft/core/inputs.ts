@@ -25,7 +25,7 @@ export type InputBody =
   | { readonly kind: 'flushed'; readonly last: LogPosition }
   /** Messages to the peer may have been lost, for example because its stream closed. */
   | { readonly kind: 'peer-lost'; readonly peer: VoterId }
-  /** The peer's address refuses connections, so its process has exited (rule 6.8). */
+  /** The peer's address refuses connections, so its process has exited (rule failure-detection). */
   | { readonly kind: 'peer-gone'; readonly peer: VoterId }
   /** Stops the member from campaigning and leading, even after a restart. Undefined ends the halt. */
   | { readonly kind: 'halt'; readonly reason: Uint8Array | undefined }

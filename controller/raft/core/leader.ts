@@ -3,8 +3,9 @@
  *
  * Invariants:
  * 1. A leader never truncates its log.
- * 2. It commits by counting replicas only from `termStart` onwards (rule B4.4).
- * 3. After a stall, it checks that it still has a quorum before it handles any input (rule B4.6).
+ * 2. It commits by counting replicas only from `termStart` onwards (rule commit-only-current-term).
+ * 3. After a stall, it checks that it still has a quorum before it handles any input
+ *    (rule step-down-without-majority).
  */
 
 import type { NodeId } from '../../../proto/model/ids.ts';
@@ -146,7 +147,7 @@ export function replicate(ctx: StepContext): void {
 
 /**
  * Stops replicating to members that are neither in an active configuration nor a learner. They have
- * just been sent the commit index that covers their removal (rule B4.8).
+ * just been sent the commit index that covers their removal (rule replicate-to-removed-voter).
  */
 function dropRemovedMembers(ctx: StepContext): void {
   const role = leaderState(ctx);
@@ -203,7 +204,7 @@ function sendEntries(ctx: StepContext, id: VoterId, progress: Progress): Progres
 
 /**
  * Sends in parallel with the leader's own flush. This is safe because the leader counts itself
- * towards a majority only after that flush (rule B4.3).
+ * towards a majority only after that flush (rule flush-entries-before-ack).
  */
 function sendAppend(
   ctx: StepContext,
@@ -228,7 +229,7 @@ function sendAppend(
 
 /**
  * Handles a successful AppendEntries response from the current term. A duplicate or late response
- * only proves that the follower is alive (rule B4.16).
+ * only proves that the follower is alive (rule ignore-stale-messages).
  */
 export function onAppendAccepted(ctx: StepContext, from: VoterId, response: AppendAccepted): void {
   const progress = leaderState(ctx)?.progress.get(from);

@@ -6,7 +6,7 @@ import { type LogIndex, logIndex, type Term } from '../../../proto/model/offset.
 import type { Voter } from './voter.ts';
 
 /**
- * - `noop` starts a leader's term (rule B4.4).
+ * - `noop` starts a leader's term (rule commit-only-current-term).
  * - `config` replaces the voter set.
  * - `command` is opaque data for the state machine.
  */
@@ -54,7 +54,7 @@ export function entryBytes({ body }: LogEntry): number {
  * Invariants:
  * 1. Indexes are contiguous from `base.index + 1`.
  * 2. Terms never decrease along the log.
- * 3. A snapshot covers every entry through `base` (rule B4.11).
+ * 3. A snapshot covers every entry through `base` (rule damaged-voter-never-leads).
  */
 export class LogView {
   /** The position before the first entry. Index 0 and term 0 if the log was never compacted. */

@@ -1,5 +1,5 @@
 /**
- * Single-server membership changes (Raft dissertation §4.1, rule B4.7).
+ * Single-server membership changes (Raft dissertation §4.1, rule one-voter-change-at-a-time).
  *
  * A new voter first catches up as a learner, which receives the log but does not count towards any
  * majority. The leader then appends the new configuration, which takes effect on each member as

@@ -1,5 +1,5 @@
 /**
- * Raft messages. All are idempotent, and may be delayed, duplicated or reordered (rule B4.16).
+ * Raft messages. All are idempotent, and may be delayed, duplicated or reordered (rule ignore-stale-messages).
  *
  * `round` numbers a leader's heartbeat rounds within its term. Responses echo it, which proves that
  * the follower still recognized the leader after that round began.
@@ -34,7 +34,7 @@ export type MessageBody =
   | RepairEntries
   | RepairChunk;
 
-/** Asks whether the receiver would grant a vote, without changing its state (rule B4.5). */
+/** Asks whether the receiver would grant a vote, without changing its state (rule pre-vote-changes-nothing). */
 export interface PreVoteRequest {
   readonly kind: 'pre-vote-request';
   /** Numbers the sender's attempts, so that responses to earlier attempts are not counted. */
@@ -119,7 +119,10 @@ interface TimeoutNow {
   readonly kind: 'timeout-now';
 }
 
-/** A damaged member asks a peer of any role for what follows its intact prefix (rule B4.23). */
+/**
+ * A damaged member asks a peer of any role for what follows its intact prefix
+ * (rule voters-repair-without-leader).
+ */
 export interface RepairRequest {
   readonly kind: 'repair-request';
   readonly last: LogPosition;

@@ -3,7 +3,7 @@
  * inputs to a new state and a list of effects. This file only dispatches.
  *
  * Messages from peers never make it throw. Late, duplicate, misaddressed and impossible messages
- * are ignored (rule B4.16).
+ * are ignored (rule ignore-stale-messages).
  */
 
 import { type LogIndex, logIndex } from '../../../proto/model/offset.ts';
@@ -77,7 +77,7 @@ export interface MemberOptions {
   readonly random: number;
 }
 
-/** Messages with a higher term are ignored, since the next term would overflow (rule B4.17). */
+/** Messages with a higher term are ignored, since the next term would overflow (rule exact-terms-and-epochs). */
 const maxTerm = Number.MAX_SAFE_INTEGER - 1;
 
 export function createMember(options: MemberOptions): RaftState {
@@ -102,7 +102,7 @@ export function createMember(options: MemberOptions): RaftState {
     leaderContactAt: Number.NEGATIVE_INFINITY,
     leaderCommit: snapshotIndex,
     // After a start, wait for only a few heartbeats. Campaigning early is harmless: if there is a
-    // leader, the other voters reject the pre-vote (rule B4.5).
+    // leader, the other voters reject the pre-vote (rule pre-vote-changes-nothing).
     electionDueAt: now + Math.floor(timing.electionMs * (0.25 + 0.5 * options.random)),
     campaign: 0,
     incoming: undefined,
@@ -132,7 +132,7 @@ export function step(
   let ctx: StepContext | undefined;
   for (const input of inputs) {
     ctx = createContext(current, input, effects);
-    // A stalled leader may have been replaced, so check before handling the input (rule B4.6).
+    // A stalled leader may have been replaced, so check before handling the input (rule step-down-without-majority).
     checkQuorum(ctx);
     handleInput(ctx, input);
     current = ctx.state;
@@ -193,7 +193,8 @@ function onTimer(ctx: StepContext): void {
 
 function onMessage(ctx: StepContext, message: Envelope): void {
   const { self, hard } = ctx.state;
-  // `to` includes the storage ID, so messages for this node's previous disk are dropped (B4.9).
+  // `to` includes the storage ID, so messages for this node's previous disk are dropped
+  // (rule voter-includes-storage-id).
   if (message.to !== self || message.from === self || message.term > maxTerm) return;
   const { body } = message;
   if (body.kind === 'pre-vote-request' || body.kind === 'repair-request')
@@ -243,6 +244,6 @@ function onStaleTermMessage(ctx: StepContext, { from, body }: Envelope): void {
   if (body.kind !== 'append-request' && body.kind !== 'snapshot-chunk') return;
   const hint = ctx.state.log.last;
   // Do not echo the round. Rounds restart in each term, and if the sender also leads the current
-  // term, the echo would falsely confirm its reads (rule B4.14).
+  // term, the echo would falsely confirm its reads (rule reads-need-a-majority).
   send(ctx, from, { kind: 'append-rejected', rejectedIndex: hint.index, hint, round: 0 });
 }

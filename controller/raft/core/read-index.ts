@@ -1,5 +1,5 @@
 /**
- * Linearizable reads by ReadIndex (Raft dissertation §6.4, rule B4.14). The leader records its
+ * Linearizable reads by ReadIndex (Raft dissertation §6.4, rule reads-need-a-majority). The leader records its
  * commit index, then confirms its leadership with a majority. No log write or clock is involved.
  *
  * A read is released only by a heartbeat round that began after the read arrived. That round starts

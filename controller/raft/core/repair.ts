@@ -1,6 +1,6 @@
 /**
  * Repairs a damaged log without a leader, so that the quorum returns even if every voter has damage
- * (protocol-aware recovery, Alagappan et al., FAST 2018; rule B4.23).
+ * (protocol-aware recovery, Alagappan et al., FAST 2018; rule voters-repair-without-leader).
  *
  * A damaged member asks its peers, whatever their role, for what follows its intact prefix. It adds
  * its own intact entries and snapshot chunks from beyond the damage as soon as they fit.

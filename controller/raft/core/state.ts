@@ -17,15 +17,18 @@ import type { SnapshotHead } from './messages.ts';
 import type { Progress } from './progress.ts';
 import type { Configuration, Voter, VoterId } from './voter.ts';
 
-/** State that is persisted in one atomic write (rule B4.1). */
+/** State that is persisted in one atomic write (rule durable-term-and-vote). */
 export interface HardState {
   /** Never decreases. */
   readonly term: Term;
-  /** Cleared only when the term increases (rule B4.2). */
+  /** Cleared only when the term increases (rule durable-term-and-vote). */
   readonly vote: VoterId | undefined;
-  /** Set while acknowledged entries may be missing. Blocks campaigning, and limits voting (rule B4.12). */
+  /**
+   * Set while acknowledged entries may be missing. Blocks campaigning, and limits voting
+   * (rule damaged-voter-never-leads).
+   */
   readonly damage: Damage | undefined;
-  /** Why the member must not campaign or lead. Opaque to Raft (rule B4.21). */
+  /** Why the member must not campaign or lead. Opaque to Raft (rule halt-on-forks). */
   readonly halt?: Uint8Array | undefined;
 }
 
@@ -84,7 +87,7 @@ export interface RaftState {
   readonly configurations: readonly Configuration[];
   /** Never decreases while running. It is persisted late, so it may restart a little lower. */
   readonly commitIndex: LogIndex;
-  /** The durable end of the log, which a leader uses as its own match index (rule B4.3). */
+  /** The durable end of the log, which a leader uses as its own match index (rule flush-entries-before-ack). */
   readonly flushedIndex: LogIndex;
   /** The leader of the current term, if known. */
   readonly leader: VoterId | undefined;

@@ -50,7 +50,7 @@ export function setProgress(ctx: StepContext, id: VoterId, progress: Progress): 
   patchLeader(ctx, { progress: new Map(role.progress).set(id, progress) });
 }
 
-/** Returns the configuration in effect: the latest one, committed or not (rule B4.7). */
+/** Returns the configuration in effect: the latest one, committed or not (rule one-voter-change-at-a-time). */
 export function latestConfiguration(state: RaftState): Configuration {
   const latest = state.configurations.at(-1);
   invariant(
@@ -67,7 +67,7 @@ export function activeConfigurations(state: RaftState): readonly Configuration[]
   return configurations.slice(Math.max(0, inForce));
 }
 
-/** Writes the term, vote and damage marker atomically (rule B4.1). */
+/** Writes the term, vote and damage marker atomically (rule durable-term-and-vote). */
 export function persistHardState(ctx: StepContext, hard: HardState): void {
   patch(ctx, { hard });
   ctx.effects.push({ kind: 'persist-hard-state', hard });
@@ -95,7 +95,7 @@ export function nextElectionAt(ctx: StepContext): number {
 
 /**
  * How much longer than the election timeout distant voters may be silent, so that a reset of their
- * connections does not depose a healthy leader (rule B4.6). The cap limits the harm of a wrong
+ * connections does not depose a healthy leader (rule step-down-without-majority). The cap limits the harm of a wrong
  * measurement. A leader whose process has exited is replaced without this wait.
  */
 export function reconnectSlackMs({ state, roundTripMs }: StepContext): number {
@@ -125,7 +125,7 @@ export function appendAsLeader(ctx: StepContext, body: EntryBody): void {
   ctx.effects.push({ kind: 'append', entries: [entry] });
 }
 
-/** If `term` is higher, becomes a follower in that term and clears the vote (rule B4.2). */
+/** If `term` is higher, becomes a follower in that term and clears the vote (rule durable-term-and-vote). */
 export function adoptTerm(ctx: StepContext, term: Term): void {
   if (term <= ctx.state.hard.term) return;
   becomeFollower(ctx, 'higher-term');

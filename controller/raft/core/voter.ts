@@ -1,6 +1,6 @@
 /**
  * Voter identities and majorities. A voter is identified by its node ID and storage ID. A node with
- * a wiped disk has forgotten its votes, so it can only rejoin as a different voter (rule B4.9).
+ * a wiped disk has forgotten its votes, so it can only rejoin as a different voter (rule voter-includes-storage-id).
  */
 
 import type { BrandedString, NodeId, StorageId } from '../../../proto/model/ids.ts';

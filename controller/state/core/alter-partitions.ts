@@ -1,6 +1,7 @@
 /**
  * AlterPartitions: a leader's proposals to change the ISR or semi-sync set, or to give up
- * leadership. Each is a compare-and-set on one partition (rules B3.2 to B3.8, 6.5).
+ * leadership. Each is a compare-and-set on one partition (rules proposals-need-current-epochs and
+ * reject-ineligible-members).
  *
  * Invariants:
  * 1. A proposal is accepted only if its broker, leader and partition epochs are current. A
@@ -150,7 +151,7 @@ export interface PartitionProposal {
    * Completes a transfer: this replica has stored everything and the leader has stopped appending.
    */
   readonly transferredTo?: NodeId | undefined;
-  /** The leader yields to this replica, because its followers cannot reach it (rule B3.20). */
+  /** The leader yields to this replica, because its followers cannot reach it (rule isolated-leader-yields). */
   readonly offeredTo?: NodeId | undefined;
   /** The leader can no longer lead in this epoch. */
   readonly resigns: boolean;
@@ -259,7 +260,8 @@ function validateIsr(
   for (const { nodeId, brokerEpoch } of isr) {
     const registered = image.brokers.get(nodeId)?.brokerEpoch;
     const isAdded = !partition.isr.includes(nodeId);
-    // A broker that restarted after the leader checked its log may have lost records (rule B3.3).
+    // A broker that restarted after the leader checked its log may have lost records
+    // (rule reject-ineligible-members).
     const isSameIncarnation = registered === brokerEpoch;
     const mayJoin = !isAdded || mayJoinIsr(image, hosted, nodeId);
     if (isSameIncarnation && mayJoin) continue;
@@ -345,7 +347,7 @@ function semiSyncAfter(
   }
 }
 
-/** Starts an election after the leader restarted or failed a write. It may win again (rule 6.3). */
+/** Starts an election after the leader restarted or failed a write. It may win again (rule truncate-by-epoch). */
 function acceptResignation(
   hosted: HostedPartition,
   sender: NodeId,
@@ -409,7 +411,7 @@ function isrEvent(
 }
 
 /**
- * Starts the election for a leader that yields because its followers cannot reach it (rule B3.20).
+ * Starts the election for a leader that yields because its followers cannot reach it (rule isolated-leader-yields).
  * Returns undefined if the leader still has min ISR, or if the others could not reach it either.
  *
  * The whole ISR moves to the ELR, so the old leader can win again if the others are really gone.

@@ -9,7 +9,10 @@ import { decided, type Outcome, rejected } from './decision.ts';
 
 const producerIdBlockSize = 1000;
 
-/** Allocates a block of producer IDs. IDs left unused by a crash are never reissued (rule B6.1). */
+/**
+ * Allocates a block of producer IDs. IDs left unused by a crash are never reissued
+ * (rule producer-ids-never-reused).
+ */
 export function decideProducerIds(
   image: MetadataImage,
   request: { readonly nodeId: NodeId; readonly brokerEpoch: BrokerEpoch },
@@ -87,7 +90,10 @@ function supportedLevels(nodes: readonly NodeFeatureLevel[]): {
   return levels;
 }
 
-/** Records the current Raft voter set in the metadata. Raft makes the actual change (rule B4.7). */
+/**
+ * Records the current Raft voter set in the metadata. Raft makes the actual change
+ * (rule one-voter-change-at-a-time).
+ */
 export function decideVoters(
   image: MetadataImage,
   voters: readonly Voter[],

@@ -3,7 +3,7 @@
  *
  * A decision maps an image and a request either to records plus a response, or to a rejection. It
  * does not change the metadata itself. The decision queue commits the records atomically, and only
- * then sends the response (rule B4.18).
+ * then sends the response (rule invisible-until-committed).
  */
 
 import {
@@ -109,7 +109,7 @@ export function findAppliedRequest(
 
 /**
  * Adds a record that stores the response in the same change, so that a retry through any broker or
- * controller gets the original response (rule 6.13). Rejections are not stored. Nor are decisions
+ * controller gets the original response (rule metadata-through-brokers). Rejections are not stored. Nor are decisions
  * without records, unless `isAppliedElsewhere` is set.
  */
 export function withRequestRecord<Response>(

@@ -4,9 +4,9 @@
  *
  * Invariants:
  * 1. Each transition raises the partition epoch. Starting an election also raises the leader epoch
- *    (rule B3.1).
- * 2. A replica that leaves an ISR below min ISR moves to the ELR, unless it is suspect (rules B3.7,
- *    B3.10).
+ *    (rule only-controller-elects).
+ * 2. A replica that leaves an ISR below min ISR moves to the ELR, unless it is suspect
+ *    (rules elr-below-min-isr and mark-suspects-first).
  * 3. Leaving the ISR does not remove a semi-sync member. The leader must settle the set first.
  */
 
@@ -87,7 +87,7 @@ export function withIsr(state: PartitionState, isr: readonly NodeId[]): ReplicaS
 
 /**
  * Marks a replica as suspect and moves it from the ISR or ELR to the last known ELR, which the
- * partition waits for if no other replica is left (rule B3.11). A semi-sync member stays in that
+ * partition waits for if no other replica is left (rule wait-for-former-members). A semi-sync member stays in that
  * set and counts as missing.
  */
 export function withSuspect(state: PartitionState, node: NodeId): ReplicaSets {
@@ -101,7 +101,7 @@ export function withSuspect(state: PartitionState, node: NodeId): ReplicaSets {
   };
 }
 
-/** Starts an election: raises the leader epoch and clears the leader (rule 6.5). */
+/** Starts an election: raises the leader epoch and clears the leader (rule elections-compare-logs). */
 export function withElection(
   state: PartitionState,
   purpose: Exclude<ElectionCause, 'unspecified'>,

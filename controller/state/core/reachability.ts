@@ -1,7 +1,7 @@
 /**
- * Decides when an active controller that brokers cannot reach should transfer leadership (rule
- * B4.19). Raft sees nothing wrong in that case, so those brokers would stay fenced for as long as
- * the network partition lasts.
+ * Decides when an active controller that brokers cannot reach should transfer leadership
+ * (rule isolated-controller-yields). Raft sees nothing wrong in that case, so those brokers would stay
+ * fenced for as long as the network partition lasts.
  *
  * A transfer requires all of the following:
  * 1. A fenced broker is needed for some partition to accept writes, and can reach the standby.

@@ -1,6 +1,6 @@
 /**
- * Partition reassignment: add the new replicas, let them catch up, then remove the old ones (rule
- * B3.16).
+ * Partition reassignment: add the new replicas, let them catch up, then remove the old ones
+ * (rule add-before-removing).
  *
  * While it runs, `replicas` holds the target followed by the replicas being removed. Only the
  * leader adds replicas to the ISR. Once all new ones are in it, `adding` is cleared and the shrink
@@ -8,10 +8,10 @@
  *
  * Invariants:
  * 1. A reassignment never shrinks the ISR below min ISR.
- * 2. A semi-sync member is removed only after the leader has settled the set (rule 6.5).
+ * 2. A semi-sync member is removed only after the leader has settled the set (rule elections-compare-logs).
  * 3. The leader is removed only after it has transferred leadership.
- * 4. Neither a target nor a cancellation brings two replicas together on one machine (S43). An
- *    outgoing replica may share a machine with its replacement.
+ * 4. Neither a target nor a cancellation brings two replicas together on one machine
+ *    (rule one-replica-per-machine). An outgoing replica may share a machine with its replacement.
  */
 
 import { needsOutgoingReplicas, targetReplicas } from '../../../proto/metadata/eligibility.ts';

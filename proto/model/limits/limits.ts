@@ -313,9 +313,9 @@ export const limits = {
   maxDecompressedBytes: 64 * MiB,
   /** Decompressed size of a batch divided by its compressed size. */
   maxDecompressionRatio: 1024,
-  /** In-flight batches per producer and partition, the same as in Kafka (rule B6.5). */
+  /** In-flight batches per producer and partition, the same as in Kafka (rule five-batches-in-flight). */
   maxProducerInFlight: 5,
-  /** Batches remembered per producer and partition to detect duplicates (rule B6.2). */
+  /** Batches remembered per producer and partition to detect duplicates (rule remember-five-batches). */
   producerBatchesRemembered: 5,
   /** How far ahead of the wall clock a record's timestamp may be, unless its topic says otherwise. */
   maxTimestampAheadMs: 3_600_000,

@@ -3,7 +3,7 @@
  *
  * A decoder enforces the schema's ranges and limits, while a plain encoder ignores them and wraps
  * numbers around. On the network that fails one request. In storage it would fail every later load, so
- * a message is stored only after its own decoder has read it back (rule S63).
+ * a message is stored only after its own decoder has read it back (rule store-only-what-decodes).
  */
 import { HighwaterError } from '../errors.ts';
 

@@ -468,7 +468,7 @@ export function backsUpRecords(name: string, settings: TopicSettings): boolean {
   return settings.remoteStorage || holdsProgress(name, settings);
 }
 
-/** The min ISR of a partition, capped at its replica count (rule B3.19). */
+/** The min ISR of a partition, capped at its replica count (rule min-isr-changes). */
 export function effectiveMinIsr(settings: TopicSettings, replicas: number): number {
   return Math.min(settings.minInsyncReplicas, replicas);
 }

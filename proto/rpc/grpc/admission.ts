@@ -1,10 +1,10 @@
 /**
- * Authenticates calls by their headers, before any message is read (rule F24), and limits how many
+ * Authenticates calls by their headers, before any message is read (rule invalid-credentials), and limits how many
  * a client can start and keep open.
  *
  * Without credentials, as in a probe, only the health service may be called. Even a rejected call
  * takes about 0.1 ms to set up, and Node reads every connection before it runs a timer. Headers
- * cannot be deferred, so a connection that floods the server with calls is closed (rule F35). So is one
+ * cannot be deferred, so a connection that floods the server with calls is closed (rule call-floods). So is one
  * that floods it with small data frames.
  *
  * Invariant: flood protection never closes a connection because of another principal's calls, or one

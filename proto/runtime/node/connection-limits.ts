@@ -3,7 +3,7 @@
  * moment it is accepted, even if it never sends a byte or finishes its TLS handshake.
  *
  * The limits apply to connections that have signed in. An eighth more may be open, so there is always
- * room to sign in, to answer a probe or to administer the cluster. Invariants (S72):
+ * room to sign in, to answer a probe or to administer the cluster. Invariants (rule connections-are-shared-fairly):
  *
  * - A connection that has not signed in has a deadline, and never displaces one that has. When room
  *   is needed, the oldest of the address that has the most of them is closed.

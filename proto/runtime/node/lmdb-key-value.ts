@@ -3,7 +3,7 @@
  *
  * Commits that arrive during a flush are grouped into the next one. Only one transaction is in
  * flight, which preserves call order. After a failed or hung flush, the store rejects all further
- * use (rule B5.2).
+ * use (rule failed-flush-is-fatal).
  *
  * LMDB's `overlappingSync` is off. With it, a put that failed with EIO stayed visible and its flush
  * promise never settled.
@@ -43,7 +43,7 @@ import { corruptDataFile, readDataFile } from './lmdb-validation.ts';
 
 interface LmdbOptions {
   readonly clock: Clock;
-  /** A flush that takes longer counts as failed, since the disk may have hung (rule B5.9). */
+  /** A flush that takes longer counts as failed, since the disk may have hung (rule hung-flush-is-fatal). */
   readonly flushTimeoutMs?: number;
 }
 

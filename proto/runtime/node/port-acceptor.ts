@@ -147,7 +147,7 @@ export class PortAcceptor {
 
   /**
    * Node starts every call in the bytes that were peeked at before flood protection can close the
-   * connection (rule F35), so only one such connection is passed on per tick.
+   * connection (rule call-floods), so only one such connection is passed on per tick.
    */
   #routeLargeOpening(socket: Socket): void {
     void this.#largeOpenings.run(() => {

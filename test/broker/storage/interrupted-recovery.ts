@@ -25,7 +25,10 @@ export async function expectDamageToOutlastCrashes(): Promise<void> {
     world.kill();
     const isTruncated = world.disk.file(path).size === bytes;
     await world.start();
-    ok(world.log().damage?.at === 1, `B4.15 a crash after ${events} events hid the damage`);
+    ok(
+      world.log().damage?.at === 1,
+      `rule torn-tail-or-corruption: a crash after ${events} events hid the damage`,
+    );
     if (isTruncated) return;
   }
 }

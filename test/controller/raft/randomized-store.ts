@@ -87,7 +87,7 @@ async function checkStaleBlock(
     invariant(
       index > Math.max(trustedTo, coveredTo) ||
         known.entries.some((entry) => entry.index === index && entry.term === term),
-      'B4.15 a replaced entry must not return as committed',
+      'rule torn-tail-or-corruption: a replaced entry must not return as committed',
     );
 }
 
@@ -141,7 +141,7 @@ async function reopenAfterCrash(
   const store = await openQuorumStore(await openKeyValues(storage));
   invariant(
     store.recovery.damagedFrom === undefined,
-    'B4.15 a crash must not be reported as damage',
+    'rule torn-tail-or-corruption: a crash must not be reported as damage',
   );
   check(store.loaded, known, lastOf(known));
   return store;
@@ -150,24 +150,33 @@ async function reopenAfterCrash(
 function check(loaded: LoadedQuorum, known: Acknowledged, requiredTo: number): void {
   const { base, snapshot, entries } = loaded;
   const isReached = base.index <= (snapshot?.index ?? 0);
-  invariant(isReached, 'B4.11 nothing is missing between snapshot and log');
+  invariant(
+    isReached,
+    'rule damaged-voter-never-leads: nothing is missing between snapshot and log',
+  );
   const end = entries.at(-1)?.index ?? base.index;
-  invariant(end >= (snapshot?.index ?? 0), 'B4.11 the log must reach the snapshot');
+  invariant(
+    end >= (snapshot?.index ?? 0),
+    'rule damaged-voter-never-leads: the log must reach the snapshot',
+  );
   for (const [at, entry] of entries.entries()) {
     const original = known.entries.find(({ index }) => index === entry.index);
     const isSame = JSON.stringify(original) === JSON.stringify(entry);
     invariant(
       entry.index === base.index + 1 + at && isSame,
-      'S19 entries are those that were stored',
+      'rule raft-invariants: entries are those that were stored',
     );
   }
   if (snapshot !== undefined) {
     const isSame = known.snapshot !== undefined && snapshot.index === known.snapshot.index;
     const isWhole = isSame && Buffer.from(known.snapshot.data).equals(snapshot.data);
-    invariant(isWhole, 'B4.11 a snapshot is whole or not there');
+    invariant(isWhole, 'rule damaged-voter-never-leads: a snapshot is whole or not there');
   }
   if (requiredTo === 0) return;
-  invariant(end >= requiredTo, 'B4.15 acknowledged entries must be present or reported as lost');
+  invariant(
+    end >= requiredTo,
+    'rule torn-tail-or-corruption: acknowledged entries must be present or reported as lost',
+  );
 }
 
 /** Flips a bit in, or deletes, one log, bounds or snapshot row. */

@@ -72,7 +72,8 @@ export class DecisionWorld {
     if (outcome.kind === 'rejected') throw new Error(`${outcome.code}: ${outcome.message}`);
     if (outcome.records.length > 0) {
       const next = replay(this.image, revision(this.image.revision + 1), outcome.records);
-      if (next.rejected !== undefined) throw new Violation(`S10 ${next.rejected.reason}`);
+      if (next.rejected !== undefined)
+        throw new Violation(`rule replica-sets-agree: ${next.rejected.reason}`);
       const delta = deltaBetween(this.image, next.image);
       this.image = next.image;
       trackImage(this.maintenance, delta, this.nowMs);

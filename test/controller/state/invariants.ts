@@ -3,7 +3,10 @@ import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import { Violation } from '../../broker/replication/scenarios/violation.ts';
 
-/** Checks invariants S9 and S10 over a series of images, independently of the product's checks. */
+/**
+ * Checks invariants rules one-leader-per-epoch and replica-sets-agree over a series of images,
+ * independently of the product's checks.
+ */
 export class InvariantChecker {
   /** The leader of each epoch of each partition. */
   readonly #leaders = new Map<string, number>();
@@ -121,5 +124,8 @@ export class InvariantChecker {
 }
 
 function must(condition: boolean, description: string): void {
-  if (!condition) throw new Violation(`S9, S10 must hold: ${description}`);
+  if (!condition)
+    throw new Violation(
+      `rules one-leader-per-epoch and replica-sets-agree: must hold: ${description}`,
+    );
 }

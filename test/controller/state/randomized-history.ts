@@ -60,7 +60,7 @@ function drawFrom(random: SeededRandom): Draw {
 }
 
 /**
- * Rule B3.16: reassignment steps keep min ISR and remove no replica before all added ones are in
+ * Rule add-before-removing: reassignment steps keep min ISR and remove no replica before all added ones are in
  * sync. The steps are all records of a reassignment request, and the follow-up records of others.
  */
 function checkReassignments(
@@ -87,7 +87,9 @@ function checkReassignments(
       continue;
     const isSmaller = state.isr.length < before.isr.length;
     if (isSmaller && state.isr.length < partitionMinIsr(topic, state)) {
-      throw new Violation(`B3.16 ${topic.name}: a reassignment leaves ${state.isr.join()} in sync`);
+      throw new Violation(
+        `rule add-before-removing: ${topic.name}: a reassignment leaves ${state.isr.join()} in sync`,
+      );
     }
     const startsShrinking = before.adding.length > 0 && state.adding.length === 0;
     const isCancelled = before.adding.every((node) => state.removing.includes(node));
@@ -96,12 +98,17 @@ function checkReassignments(
       !isCancelled &&
       !before.adding.every((node) => before.isr.includes(node))
     ) {
-      throw new Violation(`B3.16 ${topic.name}: ${before.adding.join()} are not all in sync`);
+      throw new Violation(
+        `rule add-before-removing: ${topic.name}: ${before.adding.join()} are not all in sync`,
+      );
     }
   }
 }
 
-/** Rules B3.2 and B3.9: a delayed heartbeat from an earlier incarnation changes nothing. */
+/**
+ * Rules proposals-need-current-epochs and broker-epochs-increase: a delayed heartbeat from an earlier
+ * incarnation changes nothing.
+ */
 function checkStaleHeartbeat(
   { image, maintenance }: DecisionWorld,
   id: ReturnType<typeof nodeId>,
@@ -118,6 +125,8 @@ function checkStaleHeartbeat(
   };
   const outcome = decideHeartbeat(image, request, { ...maintenance, renewsStamp: false });
   if (outcome.kind === 'decided' && outcome.records.length > 0) {
-    throw new Violation(`B3.2 an earlier incarnation of broker ${id} had it fenced`);
+    throw new Violation(
+      `rule proposals-need-current-epochs: an earlier incarnation of broker ${id} had it fenced`,
+    );
   }
 }

@@ -1,5 +1,5 @@
 /**
- * A node whose disk fails must exit and keep everything that it acknowledged (rule B5.2). These
+ * A node whose disk fails must exit and keep everything that it acknowledged (rule failed-flush-is-fatal). These
  * tests use a single node, so that replication cannot hide a loss.
  */
 import { expect, test } from 'vitest';

@@ -1,5 +1,5 @@
 /**
- * The cluster must continue without a node whose disk hangs (rule B5.9). That node either exits or
+ * The cluster must continue without a node whose disk hangs (rule hung-flush-is-fatal). That node either exits or
  * appears paused, depending on which operation hits the disk first.
  */
 import { expect, test } from 'vitest';

@@ -232,7 +232,10 @@ export const harnesses: readonly Harness[] = [
     lastSeed: 1,
     load: loader<typeof VerifiedEnd>('test/broker/storage/verified-end.ts', async (module) => {
       const { damage } = await module.recoverBelowVerifiedEnd();
-      ok(damage, 'S24 a log that lost verified records is not marked as damaged');
+      ok(
+        damage,
+        'rule flush-before-send: a log that lost verified records is not marked as damaged',
+      );
     }),
   },
   scenarioHarness<typeof Interrupted>('storage', 'test/broker/storage/interrupted-recovery.ts', [
@@ -254,7 +257,10 @@ export const harnesses: readonly Harness[] = [
     lastSeed: 1,
     load: loader<typeof Topic>('test/sim/scenarios/replicated-topic.ts', async (module) => {
       const values = await module.readAfterSemiSyncWrite();
-      ok(values.includes('second'), 'S16 a linearizable read missed an acknowledged record');
+      ok(
+        values.includes('second'),
+        'rule read-records-stay-readable: a linearizable read missed an acknowledged record',
+      );
     }),
   },
   {
@@ -266,7 +272,7 @@ export const harnesses: readonly Harness[] = [
       const count = module.movedRecordCount;
       ok(
         ends.every((end) => end === count),
-        `B3.16 ${count} records were acknowledged, but the logs end at ${ends.join(', ')}`,
+        `rule add-before-removing: ${count} records were acknowledged, but the logs end at ${ends.join(', ')}`,
       );
     }),
   },

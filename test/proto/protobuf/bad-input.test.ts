@@ -1,4 +1,7 @@
-/** Malformed and hostile input to the generated decoders (rules F11 to F13). */
+/**
+ * Malformed and hostile input to the generated decoders (rules malformed-protobuf, nested-protobuf and
+ * amplifying-protobuf).
+ */
 import protobuf from 'protobufjs';
 import { describe, expect, it } from 'vitest';
 import { RaftEntryKind } from '../../../proto/generated/highwater/peer/v1/raft.ts';

@@ -1,4 +1,4 @@
-/** How the event loop is shared between control work, clients and background work (rule F29). */
+/** How the event loop is shared between control work, clients and background work (rule fair-event-loop). */
 import { describe, expect, it } from 'vitest';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { type Lane, schedulerOf } from '../../../proto/runtime/scheduler.ts';

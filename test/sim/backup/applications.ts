@@ -143,7 +143,10 @@ export class Applications {
     await queue.run(
       async (job) => {
         if (this.#wallMs < Number(job.header('due') ?? 0))
-          this.#cluster.world.fail('S86', `${job.text()} was delivered before it was due`);
+          this.#cluster.world.fail(
+            'rule restore-skips-no-work',
+            `${job.text()} was delivered before it was due`,
+          );
         if (this.#random.below(8) === 0) throw new Error('try again');
         await producer.send(this.#handle('results', job.text()));
       },

@@ -120,7 +120,8 @@ export class Features {
     if (!isLossless) return [];
     const jobs = new Set(await readValues(client, 'chores'));
     const [lost] = this.#confirmed('add', point.progressMs).filter((job) => !jobs.has(job));
-    if (lost !== undefined) this.#world.fail('S86', `job ${lost} is not restored`);
+    if (lost !== undefined)
+      this.#world.fail('rule restore-skips-no-work', `job ${lost} is not restored`);
     this.#forbidden = new Set(this.#confirmed('cancel', point.progressMs));
     if (this.#forbidden.size > 0) this.#world.reach('cancellation restored');
     const wasAsked = (change: string) => this.#askedMs(change) <= point.completedAtMs;
@@ -143,7 +144,11 @@ export class Features {
     const isWithdrawn = (job: string): boolean =>
       this.#changes.has(`cancel ${job}`) || this.#changes.has(`discard ${job}`);
     for (let round = 0; left.length > 0; round++) {
-      if (round === 30) return world.fail('S86', `jobs never done: ${left.slice(0, 5).join(', ')}`);
+      if (round === 30)
+        return world.fail(
+          'rule restore-skips-no-work',
+          `jobs never done: ${left.slice(0, 5).join(', ')}`,
+        );
       await world.sleep(1_000);
       const done = new Set(await readValues(client, 'done'));
       left = left.filter((job) => !done.has(job) && !isWithdrawn(job));
@@ -162,10 +167,11 @@ export class Features {
       const { lastMs, skipped } = await readTicks(client, 'ticks');
       if (lastMs < dueMs) continue;
       if (!isLossless) return;
-      if (skipped.length > 0) this.#world.fail('S86', `occurrences skipped: ${skipped.join()}`);
+      if (skipped.length > 0)
+        this.#world.fail('rule restore-skips-no-work', `occurrences skipped: ${skipped.join()}`);
       return this.#world.reach('schedule caught up');
     }
-    this.#world.fail('S86', 'the schedule has not caught up');
+    this.#world.fail('rule restore-skips-no-work', 'the schedule has not caught up');
   }
 
   async #checkMetadata({ admin }: Client, point: PointTimes): Promise<void> {
@@ -176,13 +182,17 @@ export class Features {
     ]);
     for (const subject of ['queue chores', ...this.#confirmed('create', point.startedAtMs)])
       if (!present.has(subject) && this.#askedMs(`delete ${subject}`) > point.completedAtMs)
-        this.#world.fail('S91', `${subject} is not restored`);
+        this.#world.fail('rule restore-from-one-point', `${subject} is not restored`);
     for (const subject of this.#confirmed('delete', point.startedAtMs))
-      if (present.has(subject)) this.#world.fail('S91', `${subject} is back after its deletion`);
+      if (present.has(subject))
+        this.#world.fail('rule restore-from-one-point', `${subject} is back after its deletion`);
     for (const { name, settings } of queues) {
       const expected = { chores: ['chores', 'old'], mail: ['jobs'] }[name] ?? [name];
       if (!isDeepStrictEqual(settings.topics, expected))
-        this.#world.fail('S91', `queue ${name} has the topics ${settings.topics.join()}`);
+        this.#world.fail(
+          'rule restore-from-one-point',
+          `queue ${name} has the topics ${settings.topics.join()}`,
+        );
       if (expected.some((topic) => !present.has(`topic ${topic}`)))
         this.#world.reach('queue restored without one of its topics');
     }
@@ -201,7 +211,8 @@ export class Features {
     await queue.run(
       async (job) => {
         const value = job.text() ?? '';
-        if (this.#forbidden.has(value)) this.#world.fail('S86', `cancelled job ${value} has run`);
+        if (this.#forbidden.has(value))
+          this.#world.fail('rule restore-skips-no-work', `cancelled job ${value} has run`);
         const isRedriven = job.header(redriveHeaders.group) !== undefined;
         if (value.startsWith('bad') && !isRedriven)
           return this.#note(`reject ${value}`, async () => job.reject('bad'));

@@ -169,13 +169,17 @@ async function checkBucket(cluster: SimCluster, { elections }: Aftermath): Promi
   const { world } = cluster;
   await world.sleep(1_000);
   const catalog = (await openBucket(cluster).readCatalog())?.value;
-  if (catalog === undefined) throw new Violation('S87', 'the bucket has no catalog');
+  if (catalog === undefined)
+    throw new Violation('rule keep-what-points-need', 'the bucket has no catalog');
   const { points } = catalog;
   if (points[0]?.sequence !== 1) world.reach('recovery point expired');
   for (const { sequence } of points) {
     const [problem] = (await verify(cluster, { sequence })).problems;
     if (problem !== undefined)
-      throw new Violation('S87', `point ${sequence} has a problem: ${problem}`);
+      throw new Violation(
+        'rule keep-what-points-need',
+        `point ${sequence} has a problem: ${problem}`,
+      );
   }
   const lossMs = elections.unclean.find(({ isBackedUp }) => isBackedUp)?.atMs ?? Infinity;
   // A partial point may have the partition from before the election, in a gap.
@@ -183,9 +187,12 @@ async function checkBucket(cluster: SimCluster, { elections }: Aftermath): Promi
     startedAtMs > lossMs && gapCount === undefined;
   const isHeld = points.some((point) => point.holdReason !== undefined && !isAfterLoss(point));
   if (points.every(({ gapCount }) => gapCount !== undefined))
-    throw new Violation('S87', 'no complete point is listed');
+    throw new Violation('rule keep-what-points-need', 'no complete point is listed');
   if (!isHeld && points.some(isAfterLoss))
-    throw new Violation('S90', 'no point from before the unclean election is held');
+    throw new Violation(
+      'rule hold-point-before-loss',
+      'no point from before the unclean election is held',
+    );
   return catalog;
 }
 
@@ -220,7 +227,8 @@ async function restore(
   const prepared = await prepareRestore(cluster, client, { at, isForced: random.below(4) > 0 });
   const { gaps } = prepared.source.point.root;
   const missing = await prepared.run();
-  if (missing > gaps.length) throw new Violation('S91', `the restore misses ${missing} things`);
+  if (missing > gaps.length)
+    throw new Violation('rule restore-from-one-point', `the restore misses ${missing} things`);
   if (gaps.length > 0) world.reach('restored a partial point');
   if (chosen === undefined) world.reach('restored by takeover');
   else world.reach(chosen === held ? 'restored a held point' : 'restored an earlier point');
@@ -249,7 +257,10 @@ async function resume(cluster: SimCluster, client: Client, past: Past): Promise<
       if (value.startsWith(input)) expected.add(`${output} ${value}`);
   for (const deadlineMs = world.time.now() + resumeMs; expected.size > 0 || tokens.length === 0;) {
     if (world.time.now() > deadlineMs)
-      throw new Violation('S86', `skipped: ${[...expected].slice(0, 5).join(', ')}`);
+      throw new Violation(
+        'rule restore-skips-no-work',
+        `skipped: ${[...expected].slice(0, 5).join(', ')}`,
+      );
     await world.sleep(1_000);
     for (const { output } of stages)
       for (const value of await readValues(client, output)) expected.delete(`${output} ${value}`);
@@ -258,7 +269,10 @@ async function resume(cluster: SimCluster, client: Client, past: Past): Promise<
   if (handledMs.keys().some((key) => experience.handledMs.has(key))) world.reach('work repeated');
   const fallen = tokens.find((token) => experience.tokens.some((old) => old >= token));
   if (fallen !== undefined)
-    throw new Violation('S89', `token ${fallen} is not above those of the lost cluster`);
+    throw new Violation(
+      'rule restored-tokens-are-higher',
+      `token ${fallen} is not above those of the lost cluster`,
+    );
 }
 
 /** The inputs that were acknowledged before the point began, unless an election may have lost them. */

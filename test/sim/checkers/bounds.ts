@@ -1,6 +1,6 @@
 /**
  * Checks that every pending acknowledgement has a deadline and completes by then, and that the
- * event queue stays bounded (S23). Violations persist, so a periodic check is enough.
+ * event queue stays bounded (rule resource-limits-hold). Violations persist, so a periodic check is enough.
  */
 import type { Role } from '../../../broker/replication/core/state.ts';
 import { type Checker, Violation } from '../world.ts';

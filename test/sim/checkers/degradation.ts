@@ -1,7 +1,7 @@
 /**
  * Checks that routing around a broker does no harm. A follower that keeps up leaves the ISR only if
- * enough copies remain (S61). No broker is degraded for being slow when every disk is, or restored
- * before it has served its probation (S62).
+ * enough copies remain (rule sidelining-leaves-enough-copies). No broker is degraded for being slow when
+ * every disk is, or restored before it has served its probation (rule degrade-only-outliers).
  */
 import { lagMs } from '../../../broker/replication/core/lag.ts';
 import { countCopies } from '../../../broker/replication/core/metadata.ts';
@@ -44,14 +44,20 @@ export class DegradationChecker implements Checker {
       world.reach(`degraded: ${degradation.cause}`);
       this.#sinceMs.set(nodeId, world.time.now());
       if (degradation.cause === 'slow-disk' && swarm.flushMs > (swarm.slowFlushMs ?? Infinity))
-        throw new Violation(this.name, `S62 broker ${nodeId} is degraded, but every disk is slow`);
+        throw new Violation(
+          this.name,
+          `rule degrade-only-outliers: broker ${nodeId} is degraded, but every disk is slow`,
+        );
       return;
     }
     const servedMs = world.time.now() - (this.#sinceMs.get(nodeId) ?? 0);
     this.#sinceMs.delete(nodeId);
     if (brokerEpoch !== before.brokerEpoch || world.reached.has('quorum recovered')) return;
     if (servedMs < clockTolerance * (previous?.probationMs ?? 0))
-      throw new Violation(this.name, `S62 broker ${nodeId} was restored after ${servedMs} ms`);
+      throw new Violation(
+        this.name,
+        `rule degrade-only-outliers: broker ${nodeId} was restored after ${servedMs} ms`,
+      );
   }
 
   #checkLeader({ state }: PartitionDriver): void {
@@ -78,7 +84,10 @@ export class DegradationChecker implements Checker {
       countCopies(metadata, isr) <
       Math.max(settings.minInsyncReplicas, settings.semiSyncReplicas, 2)
     )
-      throw new Violation(this.name, `S61 broker ${self} shrinks an ISR to ${isr.join()}`);
+      throw new Violation(
+        this.name,
+        `rule sidelining-leaves-enough-copies: broker ${self} shrinks an ISR to ${isr.join()}`,
+      );
   }
 
   #isNew(value: object): boolean {

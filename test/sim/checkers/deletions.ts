@@ -1,7 +1,8 @@
 /**
  * Checks that a log is deleted or quarantined only if, after its creation, a committed metadata
- * record deleted the topic or unassigned the replica. Quarantined logs are never removed (S26). The
- * checker watches disk operations, so it covers every code path that removes a folder.
+ * record deleted the topic or unassigned the replica. Quarantined logs are never removed
+ * (rule deletions-were-committed). The checker watches disk operations, so it covers every code path that
+ * removes a folder.
  */
 import { logName, parseLogName } from '../../../broker/storage/log-key.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';

@@ -1,5 +1,5 @@
 /**
- * Checks that state derived from a log matches the log (S13): the epoch history has the first
+ * Checks that state derived from a log matches the log (rule state-matches-log): the epoch history has the first
  * offset of every epoch, and each producer's latest batch is recognized as a duplicate.
  */
 

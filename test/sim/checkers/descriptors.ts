@@ -1,4 +1,4 @@
-/** Checks a node's use of segment files against its budget of file descriptors (rule B5.15). */
+/** Checks a node's use of segment files against its budget of file descriptors (rule descriptor-budget). */
 import type { FileHandle, FileSystem } from '../../../broker/storage/disk/file-system.ts';
 import type { MemoryDisk } from '../../../tools/testing/virtual/memory-disk.ts';
 import type { World } from '../world.ts';
@@ -25,12 +25,15 @@ export function watchDescriptors(world: World, fs: FileSystem, process: WatchedP
     const handle = await open(path, mode);
     if (mode === 'read' || !/^\/data\/logs\/.*\.log$/.test(path)) return handle;
     if (++openCount > process.maxOpenFiles + reserve)
-      world.fail('descriptors', `B5.15 ${openCount} segment files are open`);
+      world.fail('descriptors', `rule descriptor-budget: ${openCount} segment files are open`);
     const file = process.disk.file(path);
     return trackWrites(handle, {
       onUse() {
         if (closedDirty.has(file))
-          world.fail('descriptors', `B5.15 ${path} was closed with unflushed writes`);
+          world.fail(
+            'descriptors',
+            `rule descriptor-budget: ${path} was closed with unflushed writes`,
+          );
       },
       onClose(isDirty) {
         openCount--;

@@ -33,8 +33,9 @@ interface CommittedPartition {
 type ReadReplica = SeenReplica & { readonly epoch: number };
 
 /**
- * Checks that all replicas hold the same batches below their high watermarks (S3, S6, S7) and that
- * a new leader has every committed record (S1), except those lost in an unclean election.
+ * Checks that all replicas hold the same batches below their high watermarks (rules isr-logs-are-identical,
+ * same-epoch-same-prefix and one-value-per-offset) and that a new leader has every committed record
+ * (rule leader-has-acked-records), except those lost in an unclean election.
  */
 export class CommittedRecordsChecker implements ReplicaChecker {
   readonly #world: World;
@@ -197,10 +198,10 @@ interface AcknowledgedPartition {
 }
 
 /**
- * Checks that every new leader's log covers all offsets acknowledged at `all` or `semi-sync` (S1).
- * The final audit compares the contents. After an unclean election, offsets deleted in the lost
- * history are reused, so this also checks that no log starts past an acknowledged record that was
- * never deleted. Later deletions would hide that from the audit.
+ * Checks that every new leader's log covers all offsets acknowledged at `all` or `semi-sync`
+ * (rule leader-has-acked-records). The final audit compares the contents. After an unclean election,
+ * offsets deleted in the lost history are reused, so this also checks that no log starts past an
+ * acknowledged record that was never deleted. Later deletions would hide that from the audit.
  */
 export class AcknowledgedRecordsChecker implements ReplicaChecker {
   readonly #losses: LossTracker;
@@ -268,7 +269,7 @@ export class AcknowledgedRecordsChecker implements ReplicaChecker {
 
 /**
  * Checks that a record acknowledged at `all` is below the high watermark, and that one acknowledged
- * at `semi-sync` is stored on enough replicas (S14).
+ * at `semi-sync` is stored on enough replicas (rule acks-are-accurate).
  */
 export class AckLevelChecker implements ReplicaChecker {
   /** The lowest `semi.sync.replicas` that any topic in this run can have. */
@@ -312,7 +313,7 @@ export class AckLevelChecker implements ReplicaChecker {
 }
 
 /**
- * Checks that the current leader never holds records whose deletion was acknowledged (rule B3.4).
+ * Checks that the current leader never holds records whose deletion was acknowledged (rule join-isr-when-caught-up).
  * An unclean election voids this guarantee, because it may reuse their offsets.
  */
 export class DeletedRecordsChecker implements ReplicaChecker {

@@ -1,5 +1,6 @@
 /**
- * Checks that a write which is aborted as unrecorded, and so raises no alert, really was (L11, S110).
+ * Checks that a write which is aborted as unrecorded, and so raises no alert, really was
+ * (rules transactions-never-hang and ack-after-participant-commit).
  */
 
 import { participantPartition } from '../../../broker/coordinator/transaction/participant-host.ts';
@@ -42,7 +43,10 @@ export class HangingWriteChecker implements Checker {
     // A participant can be recorded while its leader is aborting the unacknowledged writes.
     const isUnfinished = [...this.#unfinished.values()].flat().includes(name);
     if (report.isCommit || isQueue || (this.#recorded.has(name) && !isUnfinished))
-      world.fail('L11', `the transaction of ${name} hung although no data was lost`);
+      world.fail(
+        'rule transactions-never-hang',
+        `the transaction of ${name} hung although no data was lost`,
+      );
   }
 
   #track(replica: PartitionDriver): void {

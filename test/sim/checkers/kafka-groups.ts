@@ -1,4 +1,7 @@
-/** Checks the responses that the Kafka members of one group receive (S44 to S47). */
+/**
+ * Checks the responses that the Kafka members of one group receive (rules one-assignment-per-generation,
+ * old-generations-cannot-commit, stored-offset-is-latest-commit and one-owner-per-partition).
+ */
 
 export type CommitOutcome = 'accepted' | 'rejected' | 'unknown';
 

@@ -1,7 +1,8 @@
 /**
  * Checks that a broker with an expired lease acknowledges nothing at `none`, at `leader` or as a
- * fallback (S25, rule 6.7). This applies from the moment of expiry on the broker's clock, even
- * to requests queued during a pause (rule B3.14). The checker wraps `produce` to see every result.
+ * fallback (rule no-weak-acks-without-lease, rule broker-leases). This applies from the moment of expiry on
+ * the broker's clock, even to requests queued during a pause (rule check-lease-after-stall). The checker
+ * wraps `produce` to see every result.
  */
 import type { ProduceResult } from '../../../broker/replication/core/effects.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';

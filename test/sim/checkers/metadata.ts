@@ -1,7 +1,8 @@
 /**
- * Checks committed partition metadata: all nodes agree at each revision (S22), epochs and revisions
- * never decrease (S9), leader, ISR, ELR and suspects are consistent (S10), and the metadata neither
- * forks nor is taken for forked (S100).
+ * Checks committed partition metadata: all nodes agree at each revision
+ * (rule metadata-is-committed-prefix), epochs and revisions never decrease (rule one-leader-per-epoch),
+ * leader, ISR, ELR and suspects are consistent (rule replica-sets-agree), and the metadata neither forks
+ * nor is taken for forked (rule forks-delete-nothing).
  */
 import type { RaftState } from '../../../controller/raft/core/state.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
@@ -196,7 +197,7 @@ export class MetadataChecker implements Checker {
     if (highest !== undefined && highest.isr.length > isr.length) this.#world.reach('isr shrinks');
   }
 
-  /** Checks that each term has at most one leader (S19). */
+  /** Checks that each term has at most one leader (rule raft-invariants). */
   #checkTerm(node: number, term: number): void {
     const known = this.#terms.get(term);
     if (known === undefined) this.#terms.set(term, node);

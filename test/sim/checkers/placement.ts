@@ -1,6 +1,7 @@
 /**
- * Checks that a partition's final replicas are on different machines (S43). The machines come from
- * the run's configuration, so a name that is lost on its way into the metadata is caught too.
+ * Checks that a partition's final replicas are on different machines (rule one-replica-per-machine). The
+ * machines come from the run's configuration, so a name that is lost on its way into the metadata is caught
+ * too.
  */
 
 import { targetReplicas } from '../../../proto/metadata/eligibility.ts';
@@ -29,7 +30,7 @@ export class PlacementChecker implements Checker {
       if (machinesOf(target).size < target.length)
         throw new Violation(
           this.name,
-          `S43 replicas ${target.join()} of ${topic.name}/${state.partition} share a machine`,
+          `rule one-replica-per-machine: replicas ${target.join()} of ${topic.name}/${state.partition} share a machine`,
         );
       if (machinesOf(state.replicas).size < state.replicas.length)
         world.reach('replica moved within a machine');

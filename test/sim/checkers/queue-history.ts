@@ -1,4 +1,4 @@
-/** Checks what the workers of a queue observed in one partition against S31 to S33, S73 and S81. */
+/** Checks what the workers of a queue observed in one partition against the rules for queues in docs/rules.md. */
 import { Violation, type World } from '../world.ts';
 
 /** A job's value. */
@@ -65,11 +65,13 @@ export class QueueHistory {
     const job = this.#job(offset, spec);
     const fail = (rule: string, how: string) =>
       this.#world.fail(rule, `offset ${offset} was delivered ${how}`);
-    if (spec.isAborted) fail('S28', 'although its transaction aborted');
-    if (job.confirmedAtMs < askedAtMs) fail('S31', 'after its acknowledgement was confirmed');
+    if (spec.isAborted) fail('rule committed-reads-are-exact', 'although its transaction aborted');
+    if (job.confirmedAtMs < askedAtMs)
+      fail('rule finished-jobs-never-return', 'after its acknowledgement was confirmed');
     if ((this.#expiredAtMs.get(offset) ?? Infinity) < askedAtMs)
-      fail('S81', 'after it had expired on a replica');
-    if (spec.dueMs > latestWallMs) fail('S33', `${spec.dueMs - latestWallMs} ms early`);
+      fail('rule retention-waits-for-queues', 'after it had expired on a replica');
+    if (spec.dueMs > latestWallMs)
+      fail('rule jobs-on-time-and-in-order', `${spec.dueMs - latestWallMs} ms early`);
     if (
       leader !== undefined &&
       job.deliveries.some(
@@ -77,7 +79,7 @@ export class QueueHistory {
           other.leader === leader && nowMs < Math.min(other.heldUntilMs, delivery.heldUntilMs),
       )
     )
-      fail('S33', 'while it was acquired');
+      fail('rule jobs-on-time-and-in-order', 'while it was acquired');
     // An unnumbered delivery that arrives late may have been made before the numbered one.
     if (
       job.deliveries.some(
@@ -87,10 +89,10 @@ export class QueueHistory {
           (delivery.delivery !== undefined || other.receivedAtMs < askedAtMs),
       )
     )
-      fail('S73', 'while its holder could reclaim it');
+      fail('rule store-deliveries-first', 'while its holder could reclaim it');
     for (const [later, other] of spec.key === undefined ? [] : this.#jobs)
       if (later > offset && other.spec.key === spec.key && other.firstReceivedAtMs < askedAtMs)
-        fail('S33', `after offset ${later} of the same key`);
+        fail('rule jobs-on-time-and-in-order', `after offset ${later} of the same key`);
     if (
       leader !== undefined &&
       job.deliveries.some((other) => other.leader && other.leader !== leader)
@@ -114,7 +116,7 @@ export class QueueHistory {
     )) {
       if (firstReceivedAtMs < (keyFreeAtMs.get(spec.key) ?? 0))
         throw new Violation(
-          'S33',
+          'rule jobs-on-time-and-in-order',
           `offset ${offset} was delivered before the previous record of its key was finished`,
         );
       const hasExpired = this.#expiredAtMs.has(offset);
@@ -122,7 +124,9 @@ export class QueueHistory {
       const acceptances = deliveries.flatMap(({ acceptedAtMs }) => acceptedAtMs ?? []);
       if (acceptances.length === 0)
         throw new Violation(
-          hasExpired ? 'S32 or S81' : 'S32',
+          hasExpired
+            ? 'rules no-job-is-skipped or retention-waits-for-queues'
+            : 'rule no-job-is-skipped',
           `offset ${offset} was not accepted, dead-lettered or reported as dropped`,
         );
       if (spec.key !== undefined) keyFreeAtMs.set(spec.key, Math.min(...acceptances));
@@ -137,7 +141,10 @@ export class QueueHistory {
       confirmedAtMs: Infinity,
     });
     if (job.spec.id !== spec.id)
-      this.#world.fail('S32', `offset ${offset} holds both job ${job.spec.id} and job ${spec.id}`);
+      this.#world.fail(
+        'rule no-job-is-skipped',
+        `offset ${offset} holds both job ${job.spec.id} and job ${spec.id}`,
+      );
     return job;
   }
 }

@@ -11,8 +11,8 @@ import { type Checker, Violation, type World } from '../world.ts';
 
 /**
  * State machine safety: all members commit the same entry at each index. Members at the same
- * applied index also have the same state, whether replayed or restored from a snapshot (S21). Other
- * checkers use the combined log as their reference.
+ * applied index also have the same state, whether replayed or restored from a snapshot
+ * (rule snapshot-equals-replay). Other checkers use the combined log as their reference.
  */
 export class CommittedLog implements Checker {
   readonly name = 'state-machine-safety';
@@ -79,7 +79,7 @@ export class CommittedLog implements Checker {
 }
 
 /**
- * Checks that an entry is durable on a majority, counting stopped members, when it commits (S19).
+ * Checks that an entry is durable on a majority, counting stopped members, when it commits (rule raft-invariants).
  */
 export function checkDurableCommits(members: readonly Member[], committed: CommittedLog): void {
   committed.onExtended = (_member, state) => {
@@ -103,7 +103,7 @@ export function checkDurableCommits(members: readonly Member[], committed: Commi
 /**
  * Damage can strike between a flush and the commit that counts it, which is no worse than just after
  * the commit. The flush then counts while the member knows of the damage, because it gives no vote that
- * its whole log would have refused (rule B4.12).
+ * its whole log would have refused (rule damaged-voter-never-leads).
  */
 function holds({ durable, formerLogs }: Member, index: LogIndex, term: number): boolean {
   if (durable === undefined) return false;
@@ -203,7 +203,7 @@ export class LogMatchingChecker implements Checker {
 
 /**
  * Checks that terms and votes hold across crashes, and that no message is sent before the state it
- * depends on is flushed (S19, S24).
+ * depends on is flushed (rules raft-invariants and flush-before-send).
  */
 export class VoteChecker implements Checker {
   readonly name = 'votes';
@@ -283,7 +283,7 @@ export class VoteChecker implements Checker {
 
 /**
  * Checks that consecutive configurations differ by at most one voter, so that their majorities
- * overlap, and that a leader has at most one uncommitted configuration (S20).
+ * overlap, and that a leader has at most one uncommitted configuration (rule majorities-intersect).
  */
 export class ConfigurationChecker implements Checker {
   readonly name = 'configurations';

@@ -1,5 +1,5 @@
 /**
- * Checks every automatic repair against the metadata from which it started (S60).
+ * Checks every automatic repair against the metadata from which it started (rule rebuild-one-replica-safely).
  *
  * One commit can hold several decisions, so a condition counts as violated only if it fails both
  * before and after the commit.
@@ -41,7 +41,10 @@ export class RepairChecker implements Checker {
         const problem = this.#findProblem(change, image);
         if (problem === undefined) continue;
         const partition = `${topic.name}/${change.after.partition}`;
-        throw new Violation(this.name, `S60 the repair of ${partition} ${problem}`);
+        throw new Violation(
+          this.name,
+          `rule rebuild-one-replica-safely: the repair of ${partition} ${problem}`,
+        );
       }
     this.#image = image;
   }

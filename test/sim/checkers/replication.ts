@@ -6,7 +6,7 @@ import { Violation, type World } from '../world.ts';
 import { isFromBeforeLoss, LossTracker } from './losses.ts';
 import type { ReplicaChange, ReplicaChecker, ReplicaWatch, SeenReplica } from './replica-watch.ts';
 
-/** Checks that leadership of a partition is assumed at most once per leader epoch (S9). */
+/** Checks that leadership of a partition is assumed at most once per leader epoch (rule one-leader-per-epoch). */
 export class SingleLeaderChecker implements ReplicaChecker {
   readonly #leaders = new Map<string, string>();
   readonly #world: World;
@@ -39,8 +39,9 @@ export type CommittedPartition = Pick<
 export type CommittedPartitions = (partitionKey: string) => CommittedPartition | undefined;
 
 /**
- * Checks that the current leader waits for every member of the committed ISR (S5). Otherwise a
- * member could be elected without all acknowledged records.
+ * Checks that the current leader waits for every member of the committed ISR
+ * (rule maximal-isr-covers-committed). Otherwise a member could be elected without all acknowledged
+ * records.
  */
 export class MaximalIsrChecker implements ReplicaChecker {
   readonly #partitions: CommittedPartitions;
@@ -81,7 +82,7 @@ export interface KnownReplicas {
 
 /**
  * Checks that every ISR and ELR member stores all committed records, because the controller may
- * elect any of them without consulting the others (S2).
+ * elect any of them without consulting the others (rule isr-has-acked-records).
  */
 export class CandidateChecker implements ReplicaChecker {
   readonly #partitions: CommittedPartitions;
@@ -134,8 +135,9 @@ type WasMovedAfter = (partitionKey: string, node: number, partitionEpoch: number
 
 /**
  * Checks that the high watermark never decreases, stays within the log, and never exceeds the
- * stored offset of a maximal ISR member, running or not (S8). A leader may still count a member's
- * previous log until it learns that the member was reassigned or restarted on an empty disk.
+ * stored offset of a maximal ISR member, running or not (rule watermarks-are-ordered). A leader may still
+ * count a member's previous log until it learns that the member was reassigned or restarted on an empty
+ * disk.
  */
 export class WatermarkChecker implements ReplicaChecker {
   readonly #watch: Pick<ReplicaWatch, 'latest'>;
@@ -197,8 +199,8 @@ type Survives = (replica: SeenReplica, reopened: SeenReplica) => boolean;
 
 /**
  * Checks that a replica never truncates below its high watermark, except after an unclean election
- * (S12), and that stored records survive a restart, unless the disk was replaced or the topic does
- * not flush (S24).
+ * (rule committed-records-stay), and that stored records survive a restart, unless the disk was replaced or
+ * the topic does not flush (rule flush-before-send).
  */
 export class TruncationChecker implements ReplicaChecker {
   readonly #world: World;
@@ -232,7 +234,7 @@ export class TruncationChecker implements ReplicaChecker {
 
 /**
  * Whether the replica may fall below its high watermark. An empty follower loses nothing by
- * adopting a lower start offset from its leader (rule B2.11). One that has missed a compacted
+ * adopting a lower start offset from its leader (rule retention-and-resets). One that has missed a compacted
  * transaction marker copies the log again; `CandidateChecker` verifies that it is not electable.
  */
 function mayGoBack(

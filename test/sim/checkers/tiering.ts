@@ -1,4 +1,7 @@
-/** Checks every change to the bucket, and every replica's local start, against S37 to S40. */
+/**
+ * Checks every change to the bucket, and every replica's local start, against rules local-or-in-manifest,
+ * manifest-is-contiguous, listed-objects-never-change and bucket-holds-a-prefix.
+ */
 
 import {
   decodeBlockBatches,
@@ -55,14 +58,17 @@ export class TieringChecker implements Checker {
         const end = listing?.manifest.endOffset ?? 0;
         if (startOffset > end)
           throw new Violation(
-            'S37',
+            'rule local-or-in-manifest',
             `node ${node.id} deleted ${partitionKey} up to ${startOffset}, but only ${end} records are uploaded`,
           );
       }
     }
   }
 
-  /** Describes something that has yet to be uploaded or removed (L13). Halted partitions are excused. */
+  /**
+   * Describes something that has yet to be uploaded or removed (rule bucket-catches-up). Halted partitions
+   * are excused.
+   */
   findUnfinished(): string | undefined {
     const cluster = this.#cluster;
     const expected = new Set<string>();
@@ -98,7 +104,7 @@ export class TieringChecker implements Checker {
     if (this.#isDeleted(parsed.topicId, listing)) return;
     if (isManifest && bytes !== undefined) this.#onManifest(parsed, decodeManifest(bytes));
     else if (isManifest || listing?.keys.has(key))
-      world.fail('S39', `${key} was changed while in use`);
+      world.fail('rule listed-objects-never-change', `${key} was changed while in use`);
     else if (bytes === undefined) world.reach('orphan removed');
   }
 
@@ -112,7 +118,10 @@ export class TieringChecker implements Checker {
     const { world, swarm, bucket } = this.#cluster;
     const { partitionKey } = key;
     if (manifest === undefined)
-      return world.fail('S38', `the manifest of ${partitionKey} has a gap or an overlap`);
+      return world.fail(
+        'rule manifest-is-contiguous',
+        `the manifest of ${partitionKey} has a gap or an overlap`,
+      );
     const before = this.#listings.get(partitionKey);
     for (const field of [
       'sequence',
@@ -122,11 +131,17 @@ export class TieringChecker implements Checker {
       'endOffset',
     ] as const)
       if (manifest[field] < (before?.manifest[field] ?? 0))
-        world.fail('S38', `the ${field} of ${partitionKey} went back to ${manifest[field]}`);
+        world.fail(
+          'rule manifest-is-contiguous',
+          `the ${field} of ${partitionKey} went back to ${manifest[field]}`,
+        );
     if (manifest.startOffset > 0) {
       // The queue's own checker decides which jobs may expire.
       if (!swarm.deletesRecords && key.topicId !== this.#jobsTopicId)
-        world.fail('S37', `${partitionKey} has lost the records below ${manifest.startOffset}`);
+        world.fail(
+          'rule local-or-in-manifest',
+          `${partitionKey} has lost the records below ${manifest.startOffset}`,
+        );
       world.reach('remote start raised');
     }
 
@@ -145,7 +160,7 @@ export class TieringChecker implements Checker {
     this.#listings.set(partitionKey, { manifest, keys });
   }
 
-  /** Checking once is enough, because S39 keeps a listed object as it is. */
+  /** Checking once is enough, because rule listed-objects-never-change keeps a listed object as it is. */
   #checkObject(partitionKey: string, key: string, object: Extent): void {
     const { world } = this.#cluster;
     const batches = this.#restore(
@@ -157,10 +172,13 @@ export class TieringChecker implements Checker {
     if (batches === undefined) return;
     const headers = [...batchHeaders(batches.bytes)];
     if (headers[0]?.baseOffset !== object.baseOffset)
-      world.fail('S38', `${key} begins at another offset`);
+      world.fail('rule manifest-is-contiguous', `${key} begins at another offset`);
     const wrong = headers.find((header) => !this.#committed.isCommitted(partitionKey, header));
     if (wrong !== undefined)
-      world.fail('S38', `${key} has an uncommitted batch at ${wrong.baseOffset}`);
+      world.fail(
+        'rule manifest-is-contiguous',
+        `${key} has an uncommitted batch at ${wrong.baseOffset}`,
+      );
   }
 
   /** Reads an object as a restore at this very moment would. */
@@ -168,7 +186,10 @@ export class TieringChecker implements Checker {
     const bytes = this.#cluster.bucket.objects.get(key);
     const value = bytes && decode(bytes);
     if (value === undefined)
-      this.#cluster.world.fail('S40', `${key} is listed, but a restore could not read it`);
+      this.#cluster.world.fail(
+        'rule bucket-holds-a-prefix',
+        `${key} is listed, but a restore could not read it`,
+      );
     return value;
   }
 }

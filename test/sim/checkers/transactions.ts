@@ -1,4 +1,8 @@
-/** Checks replicas, readers and clients' results against the model of each partition (S27 to S30). */
+/**
+ * Checks replicas, readers and clients' results against the model of each partition
+ * (rules one-outcome-per-transaction, committed-reads-are-exact, stable-offset-matches-log and
+ * transform-exactly-once).
+ */
 
 import { hideTransactions } from '../../../broker/api/fetch/transaction-filter.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
@@ -58,7 +62,10 @@ export class TransactionChecker implements Checker {
       }
   }
 
-  /** Checks that each transaction took effect entirely or not at all, as its client was told (S27). */
+  /**
+   * Checks that each transaction took effect entirely or not at all, as its client was told
+   * (rule one-outcome-per-transaction).
+   */
   auditOutcomes(transactions: readonly ClientTransaction[]): void {
     const copies = this.#countCommitted([...this.#histories.keys()]);
     for (const { name, values, outcome } of transactions) {
@@ -68,18 +75,21 @@ export class TransactionChecker implements Checker {
         this.#cluster.world.reach('transaction committed unknowingly');
       if (counts.some((count) => count !== Number(isCommitted)))
         throw new Violation(
-          'S27',
+          'rule one-outcome-per-transaction',
           `${name} ended with "${outcome}", but its records are committed ${counts.join(', ')} times`,
         );
     }
   }
 
-  /** Checks that no input was transformed twice, and no aborted one at all (S30). */
+  /** Checks that no input was transformed twice, and no aborted one at all (rule transform-exactly-once). */
   auditTransform(input: string, output: string, transform: (value: string) => string): void {
     const expected = new Set([...this.#countCommitted([input]).keys()].map(transform));
     for (const [value, count] of this.#countCommitted([output]))
       if (count > Number(expected.has(value)))
-        throw new Violation('S30', `"${value.trim()}" is in the committed output ${count} times`);
+        throw new Violation(
+          'rule transform-exactly-once',
+          `"${value.trim()}" is in the committed output ${count} times`,
+        );
   }
 
   /** Whether every committed input that was not deleted has its output. */
@@ -92,12 +102,13 @@ export class TransactionChecker implements Checker {
     );
   }
 
-  /** Checks that every replica hides exactly the aborted records (S29). */
+  /** Checks that every replica hides exactly the aborted records (rule stable-offset-matches-log). */
   async auditReplicas(): Promise<void> {
     for (const replica of this.#cluster.nodes.flatMap((node) => [...node.replicas])) {
       const history = this.#replicas.get(replica)?.history;
       const problem = history && (await checkCommittedRead(replica, history));
-      if (problem !== undefined) throw new Violation('S29', `node ${replica.nodeId}: ${problem}`);
+      if (problem !== undefined)
+        throw new Violation('rule stable-offset-matches-log', `node ${replica.nodeId}: ${problem}`);
     }
   }
 
@@ -123,8 +134,9 @@ export class TransactionChecker implements Checker {
 }
 
 /**
- * Compares a replica's LSO with the model's (S29). A replica that is catching up may be ahead of its
- * own high watermark's LSO, by copying transactions that are already resolved or partly deleted.
+ * Compares a replica's LSO with the model's (rule stable-offset-matches-log). A replica that is catching up
+ * may be ahead of its own high watermark's LSO, by copying transactions that are already resolved or partly
+ * deleted.
  */
 function checkStableOffset(replica: PartitionDriver, tracked: TrackedReplica): void {
   const { history } = tracked;
@@ -140,7 +152,7 @@ function checkStableOffset(replica: PartitionDriver, tracked: TrackedReplica): v
   const max = history.isCompacted || log.startOffset > 0 ? history.lastStableOffset() : expected;
   if (actual < expected || actual > max)
     throw new Violation(
-      'S29',
+      'rule stable-offset-matches-log',
       `node ${replica.nodeId} has LSO ${actual} in ${history.name} at high watermark ${highWatermark}; expected ${expected}`,
     );
 }

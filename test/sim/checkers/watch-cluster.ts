@@ -64,7 +64,7 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ClientCh
     const { partitionKey, node: id, boot, disk } = replica;
     const node = cluster.node(id);
     const wasMoved = metadata.takeMoved(partitionKey, id);
-    // A suspect replica of a compacted log is copied from its beginning (rule 6.6).
+    // A suspect replica of a compacted log is copied from its beginning (rule replica-eligibility).
     const isRecopied =
       compacts(replica) && partitions(partitionKey)?.suspects.includes(id) === true;
     // Data refetched after corruption is truncated again if the process ends before it has caught
@@ -76,7 +76,7 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ClientCh
   };
   const isRegistered = ({ node, start, driver }: SeenReplica): boolean =>
     cluster.node(node)?.starts === start &&
-    // A replica with a corrupt log reports as suspect, even while in the ISR (rule 6.6).
+    // A replica with a corrupt log reports as suspect, even while in the ISR (rule replica-eligibility).
     !(driver.state.isSuspect || driver.log.isDamaged) &&
     cluster.image.brokers.get(node)?.brokerEpoch === driver.state.brokerEpoch;
   const leases = new LeaseChecker(world);

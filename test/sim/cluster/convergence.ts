@@ -174,8 +174,9 @@ const maxQueueGrowth = 1_000;
 const maxWindows = 20;
 
 /**
- * Checks that elections and ISR changes stop (L10), that an idle cluster leaks no timers (S23), and
- * that nodes at the same revision have the same metadata image (S21).
+ * Checks that elections and ISR changes stop (rule nothing-oscillates), that an idle cluster leaks no
+ * timers (rule resource-limits-hold), and that nodes at the same revision have the same metadata image
+ * (rule snapshot-equals-replay).
  */
 export async function expectStable(cluster: SimCluster): Promise<void> {
   const { world } = cluster;

@@ -151,7 +151,7 @@ async function readRecords(
 
 /**
  * Reads a halted partition's replica up to its damage. A log does not serve a first block that ends in
- * damage (rule B5.13), but an unclean election would keep it, so that block is read from the disk.
+ * damage (rule repair-from-any-replica), but an unclean election would keep it, so that block is read from the disk.
  */
 async function readIntactRecords(
   cluster: SimCluster,
@@ -242,7 +242,7 @@ function auditLog(partitionKey: string, { node, found, start }: ReadLog, ledger:
   }
 }
 
-/** Checks that every record a reader saw is still in the log (S16). */
+/** Checks that every record a reader saw is still in the log (rule read-records-stay-readable). */
 function expectSeen(
   partitionKey: string,
   found: readonly KeyedRecord[],

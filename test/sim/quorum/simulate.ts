@@ -196,7 +196,8 @@ const noticeTimeouts = 3;
 
 /**
  * Checks on a healthy quorum that a follower returning from long isolation does not disrupt the
- * leader (rules B4.5, B4.10), and that an isolated leader steps down in time (rule B4.6).
+ * leader (rules pre-vote-changes-nothing and outsiders-cannot-raise-term), and that an isolated leader
+ * steps down in time (rule step-down-without-majority).
  */
 async function checkIsolation(
   world: World,

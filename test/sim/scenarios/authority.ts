@@ -1,4 +1,7 @@
-/** Scenarios in which a principal's earlier request must not outlast or exceed its rights (S70, S71). */
+/**
+ * Scenarios in which a principal's earlier request must not outlast or exceed its rights
+ * (rules dead-letters-need-permission and request-ids-are-private).
+ */
 import { deepStrictEqual, match, rejects, strictEqual } from 'node:assert';
 import { openClient } from '../../../client/client.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
@@ -45,7 +48,11 @@ export async function expectRouteStops(right: string, remedy: 'grant' | 'takeove
   for (const node of cluster.nodes) {
     node.kill();
     node.start();
-    strictEqual(await deadLetters(), 0, `S70 a dead letter was written without "${right}"`);
+    strictEqual(
+      await deadLetters(),
+      0,
+      `rule dead-letters-need-permission: a dead letter was written without "${right}"`,
+    );
     const metric = 'queue_blocked_dead_letters{queue="mail",topic="jobs",partition="0"}';
     strictEqual(await createScraper(world)(node, metric), 1);
   }
@@ -56,7 +63,11 @@ export async function expectRouteStops(right: string, remedy: 'grant' | 'takeove
 
   if (remedy === 'grant') await run(admin.acls.alter({ remove: [denial(right)] }));
   else await run(admin.alterQueue('mail', { deadLetter: 'dead' }));
-  strictEqual(await deadLetters(), 1, 'S70 the job of a stopped route was lost');
+  strictEqual(
+    await deadLetters(),
+    1,
+    'rule dead-letters-need-permission: the job of a stopped route was lost',
+  );
   const { inFlight, deadLetterBlockedReason } = await run(admin.describeQueue('mail'));
   deepStrictEqual([inFlight, deadLetterBlockedReason], [0, undefined]);
 }
@@ -70,7 +81,7 @@ export async function expectSeparateRequestIds(): Promise<void> {
   strictEqual(
     cluster.image.topics.size,
     0,
-    "S71 another principal's request ID suppressed a change",
+    "rule request-ids-are-private: another principal's request ID suppressed a change",
   );
   deepStrictEqual([await remove(tenant, 'jobs'), await remove(operator, 'dead')], responses);
   await rejects(remove(tenant, 'jobs', 'x'.repeat(300)), /request ID has 300 bytes/);

@@ -1,4 +1,4 @@
-/** Scenarios in which every voter has damage in its Raft log or snapshot (rule B4.23). */
+/** Scenarios in which every voter has damage in its Raft log or snapshot (rule voters-repair-without-leader). */
 import { deepStrictEqual, ok, strictEqual } from 'node:assert';
 import { encodeChange, record } from '../../../proto/metadata/records.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
@@ -34,7 +34,10 @@ async function start(snapshots?: ClusterSwarm['snapshots']) {
     await world.time.advance(5_000);
   };
   const expectRepaired = async (): Promise<void> => {
-    ok(cluster.activeController !== undefined, 'B4.23 the quorum did not return');
+    ok(
+      cluster.activeController !== undefined,
+      'rule voters-repair-without-leader: the quorum did not return',
+    );
     await run(client.admin.createTopic({ name: 'z' }));
     await world.time.advance(500);
     for (const node of voters) {
@@ -71,7 +74,7 @@ export async function expectWaitWithoutCopy(): Promise<void> {
   strictEqual(
     cluster.activeController?.id,
     undefined,
-    'B4.23 the quorum went on without a committed entry',
+    'rule voters-repair-without-leader: the quorum went on without a committed entry',
   );
 }
 

@@ -1,4 +1,4 @@
-/** Scenarios in which a node has fewer file descriptors than it has logs (rule B5.15). */
+/** Scenarios in which a node has fewer file descriptors than it has logs (rule descriptor-budget). */
 import { deepStrictEqual, match, ok, strictEqual } from 'node:assert';
 import { readAll } from '../../client/support/records.ts';
 import { allOf, failWith, nth, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
@@ -35,7 +35,7 @@ export async function expectWideWritesSurvive(flush: 'ack' | 'os'): Promise<void
   if (flush === 'os') node.kill();
   else node.losePower();
   node.start();
-  strictEqual(await count(), 3 * partitions, 'B5.15 a closed file lost records');
+  strictEqual(await count(), 3 * partitions, 'rule descriptor-budget: a closed file lost records');
 }
 
 /** At flush=os, no acknowledgement waits for a flush, so only the one before closing can fail. */
@@ -44,7 +44,7 @@ export async function expectFailedCloseIsFatal(): Promise<void> {
   node.disk.faults.add(allOf(onOperation('sync'), onPath(/\.log$/), nth(1)), failWith('EIO'));
   writeAll('a').catch(() => undefined);
   await world.time.advance(1_000);
-  strictEqual(node.starts, 2, 'B5.15 the node carried on after a failed flush');
+  strictEqual(node.starts, 2, 'rule descriptor-budget: the node carried on after a failed flush');
 }
 
 /** No file can be opened for three times as long as a hung disk takes to stop a node. */
@@ -57,9 +57,13 @@ export async function expectShortageSurvived(errno: 'EMFILE' | 'ENFILE'): Promis
   writing.catch(() => undefined);
   await world.time.advance(2_000);
   const { problems } = await run(client.admin.health());
-  match(problems.join(), /Node 1 has reached .* file descriptors.*ulimit/, 'B5.15 not reported');
+  match(
+    problems.join(),
+    /Node 1 has reached .* file descriptors.*ulimit/,
+    'rule descriptor-budget: not reported',
+  );
   await world.time.advance(60_000);
-  strictEqual(node.starts, 1, `B5.15 ${errno} stopped the node`);
+  strictEqual(node.starts, 1, `rule descriptor-budget: ${errno} stopped the node`);
   shortage.remove();
   await run(writing);
   strictEqual(await count(), partitions);

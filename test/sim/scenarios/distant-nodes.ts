@@ -1,4 +1,7 @@
-/** Scenarios in which healthy nodes are far apart, with the default timeouts (rules 6.8, B4.6). */
+/**
+ * Scenarios in which healthy nodes are far apart, with the default timeouts (rules failure-detection and
+ * step-down-without-majority).
+ */
 import { deepStrictEqual, ok, strictEqual } from 'node:assert';
 import { nodeId } from '../../../proto/model/ids.ts';
 import type { ClusterSwarm } from '../cluster/swarm.ts';
@@ -72,7 +75,11 @@ export async function expectResetsHarmless(
     await run(Promise.all(writes));
   }
   await timeUntil(() => read === written);
-  deepStrictEqual(await observe(), before, `6.8 resets at ${roundTripMs} ms harmed healthy nodes`);
+  deepStrictEqual(
+    await observe(),
+    before,
+    `rule failure-detection: resets at ${roundTripMs} ms harmed healthy nodes`,
+  );
 }
 
 /** A second reset breaks the connections that were to replace the first ones, at each stage in turn. */
@@ -86,7 +93,11 @@ export async function expectSecondResetHarmless(roundTripMs: number): Promise<vo
   }
   await world.time.advance(3_000);
   const fencings = world.reached.get('broker-fenced') ?? 0;
-  strictEqual(fencings, 0, `6.8 two resets at ${roundTripMs} ms fenced a healthy broker`);
+  strictEqual(
+    fencings,
+    0,
+    `rule failure-detection: two resets at ${roundTripMs} ms fenced a healthy broker`,
+  );
 }
 
 /** Every node leads a partition whose records take its links 10 seconds to copy. */
@@ -109,10 +120,17 @@ export async function expectFullLinksHarmless(): Promise<void> {
     const startMs = world.time.now();
     await run(Promise.all(writes));
     const tookMs = world.time.now() - startMs;
-    ok(unready.length === 0 && tookMs < 100, `6.8 a lease ran out, and writes took ${tookMs} ms`);
+    ok(
+      unready.length === 0 && tookMs < 100,
+      `rule failure-detection: a lease ran out, and writes took ${tookMs} ms`,
+    );
   }
   await world.time.advance(1_000);
-  deepStrictEqual(observe(), before, '6.8 replication on a thin link harmed healthy nodes');
+  deepStrictEqual(
+    observe(),
+    before,
+    'rule failure-detection: replication on a thin link harmed healthy nodes',
+  );
   const { topic } = cluster.partitions().find((each) => each.topic.name === 't') ?? {};
   for (const { id } of cluster.nodes)
     strictEqual(cluster.replica(id, topic?.topicId ?? '', 0)?.logEndOffset, 16);
@@ -123,7 +141,10 @@ export async function expectKillNoticed(roundTripMs: number): Promise<void> {
   const { cluster, isActive, timeUntil } = await startDistant(oneVoter, roundTripMs);
   cluster.node(2)?.kill();
   const tookMs = await timeUntil(() => !isActive(2));
-  ok(tookMs < 2 * roundTripMs + 10, `6.8 a killed broker was fenced only after ${tookMs} ms`);
+  ok(
+    tookMs < 2 * roundTripMs + 10,
+    `rule failure-detection: a killed broker was fenced only after ${tookMs} ms`,
+  );
 }
 
 /** The links close, but nothing refuses a new connection, as when a proxy outlives the broker. */
@@ -133,7 +154,10 @@ export async function expectUnrefusedDeathNoticed(roundTripMs: number): Promise<
   await world.time.advance(0.6 * roundTripMs);
   cluster.node(2)?.losePower();
   const tookMs = await timeUntil(() => !isActive(2));
-  ok(tookMs < 210 + 7 * roundTripMs, `6.8 a dead broker was fenced only after ${tookMs} ms`);
+  ok(
+    tookMs < 210 + 7 * roundTripMs,
+    `rule failure-detection: a dead broker was fenced only after ${tookMs} ms`,
+  );
 }
 
 /** Broker 3 alone has copied the last write, and is farther from the controller than broker 4. */
@@ -149,7 +173,11 @@ export async function expectDistantLogWins(): Promise<void> {
   await world.time.advance(20);
   cluster.node(2)?.losePower();
   await scene.timeUntil(() => ![2, undefined].includes(leader()));
-  strictEqual(leader(), 3, '6.5 the election did not wait for the longer log');
+  strictEqual(
+    leader(),
+    3,
+    'rule elections-compare-logs: the election did not wait for the longer log',
+  );
 }
 
 /** Two brokers hand over a busy partition, through a quorum that is farther from both. */
@@ -176,7 +204,11 @@ export async function expectTransferSucceeds(roundTripMs: number): Promise<void>
     await run(elected);
     await scene.timeUntil(() => leader() !== undefined);
     await world.time.advance(2_000);
-    strictEqual(leader(), successor, `6.5 transfer ${index + 1} failed at ${roundTripMs} ms`);
+    strictEqual(
+      leader(),
+      successor,
+      `rule elections-compare-logs: transfer ${index + 1} failed at ${roundTripMs} ms`,
+    );
   }
 }
 
@@ -197,5 +229,5 @@ export async function expectMemberKeepsPartitions(roundTripMs: number): Promise<
   cluster.network.healAll();
   await world.time.advance(8_000);
   const { generation } = await run(client.groups.describe('g'));
-  strictEqual(generation, before.generation, '6.11 a reset rebalanced the group');
+  strictEqual(generation, before.generation, 'rule consumer-groups: a reset rebalanced the group');
 }

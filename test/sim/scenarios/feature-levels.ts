@@ -12,7 +12,10 @@ export async function expectRefusalUntilFinalized(): Promise<void> {
   ok(controller && broker);
   controller.start();
   await world.time.advance(2_000);
-  ok(world.reached.has('node-failed UNSUPPORTED_VERSION'), 'B4.24 a controller ran at level 1');
+  ok(
+    world.reached.has('node-failed UNSUPPORTED_VERSION'),
+    'rule refuse-old-feature-levels: a controller ran at level 1',
+  );
   controller.kill();
 
   // The broker is one that last ran at level 1, so its directory is in the old format.
@@ -28,7 +31,7 @@ export async function expectRefusalUntilFinalized(): Promise<void> {
   strictEqual(
     await run(fs.stat('/data/logs')),
     undefined,
-    'B4.24 a broker opened its logs at level 1',
+    'rule refuse-old-feature-levels: a broker opened its logs at level 1',
   );
 
   await run(finalizeIfRetired(controller.storage.mount(world.time.clock), '/data'));

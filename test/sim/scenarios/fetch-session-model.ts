@@ -1,6 +1,7 @@
 /**
  * Changes a cluster at random under one Kafka consumer. After every change, what the consumer has
- * learned through its session must equal the response to a full fetch on a new connection (S130).
+ * learned through its session must equal the response to a full fetch on a new connection
+ * (rule sessions-match-full-fetches).
  */
 import { deepStrictEqual, ok } from 'node:assert';
 import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
@@ -100,7 +101,10 @@ class SessionModel {
       const hasNews = (await this.#reference()).some(
         ({ errorCode, records }) => errorCode !== 0 || records.length > 0,
       );
-      ok(isAnswered || !hasNews, 'S130 a waiting fetch missed records or a failure');
+      ok(
+        isAnswered || !hasNews,
+        'rule sessions-match-full-fetches: a waiting fetch missed records or a failure',
+      );
       this.reached.add(isAnswered ? 'woken' : 'timed out');
       this.#consume(await this.#run(polling));
     }
@@ -115,11 +119,20 @@ class SessionModel {
     deepStrictEqual(
       expected.map((result) => [keyOf(result), this.#known.get(keyOf(result))]),
       expected.map((result) => [keyOf(result), stateOf(result)]),
-      'S130 the consumer has outdated offsets or errors',
+      'rule sessions-match-full-fetches: the consumer has outdated offsets or errors',
     );
     const [served, available] = [recordsOf(results), recordsOf(expected)];
-    if (isTight) ok(served.size > 0 || available.size === 0, 'S130 a small fetch got no records');
-    else deepStrictEqual(served, available, 'S130 the consumer did not get the records');
+    if (isTight)
+      ok(
+        served.size > 0 || available.size === 0,
+        'rule sessions-match-full-fetches: a small fetch got no records',
+      );
+    else
+      deepStrictEqual(
+        served,
+        available,
+        'rule sessions-match-full-fetches: the consumer did not get the records',
+      );
     this.#consume(results);
   }
 
@@ -127,20 +140,35 @@ class SessionModel {
     const { isIncremental } = this.#session;
     const request = { ...this.#session.request(this.#wanted()), ...this.#settings, ...options };
     const response = (await this.#kafka?.send(fetchApi, this.#version, request)) as FetchResponse;
-    deepStrictEqual(kafkaErrorName(response.errorCode), 'NONE', 'S130 the session has failed');
+    deepStrictEqual(
+      kafkaErrorName(response.errorCode),
+      'NONE',
+      'rule sessions-match-full-fetches: the session has failed',
+    );
     this.#session.onResponse(response);
     const results = partitionsOf(response);
     const wanted = this.#positions.filter(({ isWanted }) => isWanted);
     const keys = wanted.map(({ topic, partition }) => `${topic}/${partition}`);
     for (const key of this.#known.keys()) if (!keys.includes(key)) this.#known.delete(key);
-    if (!isIncremental) deepStrictEqual(results.map(keyOf), keys, 'S130 not a full response');
+    if (!isIncremental)
+      deepStrictEqual(
+        results.map(keyOf),
+        keys,
+        'rule sessions-match-full-fetches: not a full response',
+      );
     for (const result of results) {
       const key = keyOf(result);
-      ok(keys.includes(key), `S130 the response has ${key}, which the consumer has removed`);
+      ok(
+        keys.includes(key),
+        `rule sessions-match-full-fetches: the response has ${key}, which the consumer has removed`,
+      );
       const isQuiet =
         result.errorCode === 0 && result.records.length === 0 && result.preferredReadReplica < 0;
       const isNews = !isQuiet || this.#known.get(key) !== stateOf(result);
-      ok(isNews || !isIncremental, `S130 an incremental response repeats ${key}`);
+      ok(
+        isNews || !isIncremental,
+        `rule sessions-match-full-fetches: an incremental response repeats ${key}`,
+      );
       this.#known.set(key, stateOf(result));
       this.reached.add(
         result.preferredReadReplica < 0 ? kafkaErrorName(result.errorCode) : 'redirect',

@@ -1,4 +1,7 @@
-/** Scenarios of Kafka's fetch sessions: their cost, their epochs and their budget (S130, S131). */
+/**
+ * Scenarios of Kafka's fetch sessions: their cost, their epochs and their budget
+ * (rules sessions-match-full-fetches and fetch-sessions-are-bounded).
+ */
 import { deepStrictEqual, ok, strictEqual } from 'node:assert';
 import { PartitionReader } from '../../../broker/api/fetch/partition-reader.ts';
 import { SessionCache } from '../../../broker/listeners/kafka/core/session-cache.ts';
@@ -93,7 +96,7 @@ export async function expectIdlePartitionsUnread(usesSessions: boolean): Promise
   }
   ok(
     reads[0] === reads[1] && Number(reads[0]) >= 10,
-    `S131 the fetches made ${reads.join(' and ')} reads`,
+    `rule fetch-sessions-are-bounded: the fetches made ${reads.join(' and ')} reads`,
   );
 }
 
@@ -104,7 +107,11 @@ export async function expectPartitionsTakeTurns(): Promise<void> {
   for (const partition of [0, 0, 0, 1, 1, 2]) await write(partition);
   const served: number[] = [];
   for (let count = 0; count < 7; count++) served.push(...(await fetch({ maxBytes: 1 })).served);
-  deepStrictEqual(served, [0, 1, 2, 0, 1, 0], 'S130 a partition was left out of its turn');
+  deepStrictEqual(
+    served,
+    [0, 1, 2, 0, 1, 0],
+    'rule sessions-match-full-fetches: a partition was left out of its turn',
+  );
 }
 
 export async function expectEpochsChecked(): Promise<void> {
@@ -119,22 +126,26 @@ export async function expectEpochsChecked(): Promise<void> {
   strictEqual(
     await errorOf(1, other.kafka),
     'FETCH_SESSION_ID_NOT_FOUND',
-    'S130 a foreign session',
+    'rule sessions-match-full-fetches: a foreign session',
   );
   strictEqual(
     await errorOf(2),
     'INVALID_FETCH_SESSION_EPOCH',
-    'S130 a lost request went unnoticed',
+    'rule sessions-match-full-fetches: a lost request went unnoticed',
   );
   strictEqual(await errorOf(1, kafka, 13), 'FETCH_SESSION_TOPIC_ID_ERROR');
   strictEqual(await errorOf(1), 'NONE');
   strictEqual(
     await errorOf(1),
     'INVALID_FETCH_SESSION_EPOCH',
-    'S130 a lost response went unnoticed',
+    'rule sessions-match-full-fetches: a lost response went unnoticed',
   );
   strictEqual(await errorOf(-1), 'NONE');
-  strictEqual(await errorOf(2), 'FETCH_SESSION_ID_NOT_FOUND', 'S130 a closed session was used');
+  strictEqual(
+    await errorOf(2),
+    'FETCH_SESSION_ID_NOT_FOUND',
+    'rule sessions-match-full-fetches: a closed session was used',
+  );
 }
 
 /** The budget holds one session of 20 partitions and two of 2. */
@@ -145,21 +156,37 @@ export async function expectEvictedConsumerResumes(): Promise<void> {
   for (const { fetch } of [small, first, second]) await fetch();
   await write(1);
   const { error, results } = await first.fetch();
-  deepStrictEqual([error, results], ['FETCH_SESSION_ID_NOT_FOUND', []], 'S131 over the budget');
-  deepStrictEqual((await small.fetch()).results.length, 1, 'S131 a small session was evicted');
+  deepStrictEqual(
+    [error, results],
+    ['FETCH_SESSION_ID_NOT_FOUND', []],
+    'rule fetch-sessions-are-bounded: over the budget',
+  );
+  deepStrictEqual(
+    (await small.fetch()).results.length,
+    1,
+    'rule fetch-sessions-are-bounded: a small session was evicted',
+  );
   deepStrictEqual((await second.fetch()).served, [1]);
 
   const waiting = second.send({ minBytes: 1, maxWaitMs: 1_000 });
   await time.advance(10);
   deepStrictEqual((await first.fetch()).served, [1]);
-  strictEqual(await metric('session_evictions_total'), 1, 'S131 a waiting session was evicted');
+  strictEqual(
+    await metric('session_evictions_total'),
+    1,
+    'rule fetch-sessions-are-bounded: a waiting session was evicted',
+  );
   strictEqual(await metric('session_partitions{kind="incremental"}'), 42);
 
   waiting.catch(() => undefined);
   for (const { kafka } of [small, first, second]) kafka.close();
   await time.advance(100);
   const left = [await metric('sessions{kind="incremental"}'), await metric('session_cache_bytes')];
-  deepStrictEqual(left, [0, 0], 'S131 a session outlived its connection');
+  deepStrictEqual(
+    left,
+    [0, 0],
+    'rule fetch-sessions-are-bounded: a session outlived its connection',
+  );
 }
 
 export function expectHeaviestPrincipalEvicted(): void {
@@ -168,7 +195,10 @@ export function expectHeaviestPrincipalEvicted(): void {
   cache.add(large, 40);
   cache.add(oldest, 10);
   const evicted = Array.from({ length: 50 }, () => cache.add({ owner: 'greedy' }, 10)).flat();
-  ok(!evicted.includes(large), "S131 one principal displaced another's session");
+  ok(
+    !evicted.includes(large),
+    "rule fetch-sessions-are-bounded: one principal displaced another's session",
+  );
   deepStrictEqual([evicted[0] === oldest, evicted.length, cache.bytes], [true, 45, 100]);
 }
 
@@ -188,11 +218,19 @@ export async function expectTieredPartitionFollowed(): Promise<void> {
   const { fetch } = await consumer();
   const served: number[] = [];
   for (let count = 0; count < 5; count++) served.push(...(await fetch()).served);
-  deepStrictEqual(served, [0], 'S130 a record in the bucket was not delivered');
+  deepStrictEqual(
+    served,
+    [0],
+    'rule sessions-match-full-fetches: a record in the bucket was not delivered',
+  );
   await run(admin.alterTopic('t', { 'retention.ms': '1000' }));
   await time.advance(10_000);
   const starts = (await fetch()).results.map(({ logStartOffset }) => logStartOffset);
-  deepStrictEqual(starts, [1], 'S130 the new log start offset was not reported');
+  deepStrictEqual(
+    starts,
+    [1],
+    'rule sessions-match-full-fetches: the new log start offset was not reported',
+  );
 }
 
 /** The second record stays unread through several fetches, which the quota cuts short. */
@@ -205,5 +243,9 @@ export async function expectQuotaOnlyDelays(): Promise<void> {
   await write(1);
   const rounds: number[][] = [];
   for (let count = 0; count < 6; count++) rounds.push((await fetch()).served);
-  deepStrictEqual([rounds[0], rounds.flat()], [[], [1]], 'S130 a quota hid a record');
+  deepStrictEqual(
+    [rounds[0], rounds.flat()],
+    [[], [1]],
+    'rule sessions-match-full-fetches: a quota hid a record',
+  );
 }

@@ -1,4 +1,7 @@
-/** Scenarios in which a voter is restored from an old copy of its disk (S100, S101). */
+/**
+ * Scenarios in which a voter is restored from an old copy of its disk (rules forks-delete-nothing and
+ * chosen-history-is-complete).
+ */
 
 import { deepStrictEqual, match, ok, rejects, strictEqual } from 'node:assert';
 import { type Client, openClient } from '../../../client/client.ts';
@@ -124,12 +127,19 @@ export async function expectForkHalts(isCompacted: boolean): Promise<void> {
     : undefined;
   const { world, cluster, run, node, start, forks, client, removed } = await fork({ snapshots });
   const expectHalted = async (): Promise<void> => {
-    ok(topicsOf(node(2)).includes('invoices'), 'S100 node 2 lost its committed metadata');
-    deepStrictEqual(removed, [], 'S100 node 2 removed a log because of the other history');
+    ok(
+      topicsOf(node(2)).includes('invoices'),
+      'rule forks-delete-nothing: node 2 lost its committed metadata',
+    );
+    deepStrictEqual(
+      removed,
+      [],
+      'rule forks-delete-nothing: node 2 removed a log because of the other history',
+    );
     strictEqual(
       cluster.activeController?.id,
       undefined,
-      'S100 a controller is active after a fork',
+      'rule forks-delete-nothing: a controller is active after a fork',
     );
     for (const problem of forks())
       match(problem ?? '', /nodes 1, 3 have history \w{8} at revision \d+/);
@@ -145,7 +155,11 @@ export async function expectForkHalts(isCompacted: boolean): Promise<void> {
   // Nodes 1 and 3 are a majority, and must remember the fork without node 2.
   for (const each of cluster.nodes) each.losePower();
   await start(1, 3);
-  strictEqual(cluster.activeController?.id, undefined, 'S100 a restart ended the halt');
+  strictEqual(
+    cluster.activeController?.id,
+    undefined,
+    'rule forks-delete-nothing: a restart ended the halt',
+  );
   await start(2);
   await expectHalted();
 }
@@ -173,8 +187,16 @@ export async function expectCommittedEntriesKept(): Promise<void> {
   second.start();
   await world.time.advance(3_000);
   const image = second.running?.controller?.image;
-  strictEqual(image?.revision, revision, 'S100 committed entries were replaced');
-  strictEqual(cluster.activeController?.id, undefined, 'S100 a controller is active after a fork');
+  strictEqual(
+    image?.revision,
+    revision,
+    'rule forks-delete-nothing: committed entries were replaced',
+  );
+  strictEqual(
+    cluster.activeController?.id,
+    undefined,
+    'rule forks-delete-nothing: a controller is active after a fork',
+  );
 }
 
 /** Only a broker that was down has the first history, because node 2 never returns. */
@@ -184,7 +206,11 @@ export async function expectBrokerRevealsFork(): Promise<void> {
   await start(1, 3);
   ok(cluster.activeController !== undefined);
   await start(4);
-  match(forks()[0] ?? '', /node 4 has history/, 'S100 a broker joined another history');
+  match(
+    forks()[0] ?? '',
+    /node 4 has history/,
+    'rule forks-delete-nothing: a broker joined another history',
+  );
   strictEqual(node(4).running?.broker?.replicaManager, undefined);
 }
 
@@ -204,13 +230,20 @@ export async function expectChosenHistoryReturns(chosen: 2 | 3): Promise<void> {
   for (const each of cluster.nodes) {
     each.kill();
     await start();
-    deepStrictEqual(await read('orders'), [...orders, ...values('last')], 'S101 wrong records');
+    deepStrictEqual(
+      await read('orders'),
+      [...orders, ...values('last')],
+      'rule chosen-history-is-complete: wrong records',
+    );
     await start(each.id);
   }
   strictEqual((await run(client.admin.health())).status, 'healthy');
   const kept = filesUnder(node(chosen === 2 ? 3 : 2), 'quarantine');
   for (const value of chosen === 2 ? ['after-2', 'refund-2'] : ['late-2', 'invoice-2'])
-    ok(kept.includes(value), `S101 record ${value} of the other history was not kept`);
+    ok(
+      kept.includes(value),
+      `rule chosen-history-is-complete: record ${value} of the other history was not kept`,
+    );
 }
 
 /**
@@ -234,10 +267,17 @@ export async function expectTieredRecordsKept(rounds: 1 | 2): Promise<void> {
   await start();
   await write(await connect(), 'orders', 'last');
   const served = await read('orders');
-  deepStrictEqual(served, [...uploaded, ...values('last')], 'S38 the log contradicts the bucket');
+  deepStrictEqual(
+    served,
+    [...uploaded, ...values('last')],
+    'rule manifest-is-contiguous: the log contradicts the bucket',
+  );
   const kept = filesUnder(node(2), 'kept');
   for (const value of ordersOfNode2)
-    ok(served.includes(value) || kept.includes(value), `S101 record ${value} was deleted`);
+    ok(
+      served.includes(value) || kept.includes(value),
+      `rule chosen-history-is-complete: record ${value} was deleted`,
+    );
   ok(!served.includes('late-2'));
 }
 
@@ -256,7 +296,10 @@ export async function expectQuarantineResumed(): Promise<void> {
   node(3).slowDown(0);
   await start();
   const kept = filesUnder(node(3), 'quarantine');
-  ok(kept.includes('after-2'), 'S101 a log of the other history stayed in use');
+  ok(
+    kept.includes('after-2'),
+    'rule chosen-history-is-complete: a log of the other history stayed in use',
+  );
 }
 
 /** The content of the files in a folder of the data directory. */
@@ -277,7 +320,11 @@ export async function expectRollbackNoticed(evidence: Evidence): Promise<void> {
   const { cluster, run, connect, start, read, forks } = await restoreNode1({ evidence, roles });
   await start(3);
   await start(1);
-  strictEqual(cluster.activeController?.id, undefined, 'B4.22 a rolled-back voter formed a quorum');
+  strictEqual(
+    cluster.activeController?.id,
+    undefined,
+    'rule detect-rolled-back-voters: a rolled-back voter formed a quorum',
+  );
   await start(2);
   await start();
   deepStrictEqual(forks(), [undefined, undefined, undefined]);

@@ -1,4 +1,7 @@
-/** Scenarios for transactional IDs that have left the heap (S113). They run as tests, and against mutants. */
+/**
+ * Scenarios for transactional IDs that have left the heap (rule idle-ids-keep-state). They run as tests,
+ * and against mutants.
+ */
 import { deepStrictEqual, ok } from 'node:assert';
 import { transactionService } from '../../../proto/generated/highwater/v1/transaction.ts';
 import {
@@ -28,7 +31,7 @@ async function setUp(settings: Readonly<Record<string, string>> = {}) {
   await scenario.time.advance(500);
   const coordinator = () => leaderOf(transactionsTopic, grpcId);
   const expectReply = async (request: Promise<string>, expected = 'NONE') =>
-    deepStrictEqual(await run(request), expected, `S113 expected ${expected}`);
+    deepStrictEqual(await run(request), expected, `rule idle-ids-keep-state: expected ${expected}`);
   const addIds = (ids: readonly string[]) =>
     Promise.all(ids.map((id) => new ScriptedProducer(cluster, id, 2).init())).then((replies) =>
       deepStrictEqual(new Set(replies), new Set(['NONE'])),
@@ -93,7 +96,10 @@ export async function expectIdleIdKeepsConnection(): Promise<void> {
     ({ errorCode }) => kafkaErrorName(errorCode),
     () => 'closed',
   );
-  ok((await run(late)) !== 'NONE', 'S113 a request on a former connection ended a transaction');
+  ok(
+    (await run(late)) !== 'NONE',
+    'rule idle-ids-keep-state: a request on a former connection ended a transaction',
+  );
 }
 
 /** IDs expire after their retention and no sooner, and both protocols list and filter them until then. */
@@ -115,7 +121,7 @@ export async function expectIdleIdsListedUntilExpiry(): Promise<void> {
   };
   await time.advance(retentionMs - 3_000);
   const all = [kafkaId, ...fillers].sort();
-  deepStrictEqual(await listed(), all, 'S113 an ID was forgotten early');
+  deepStrictEqual(await listed(), all, 'rule idle-ids-keep-state: an ID was forgotten early');
   deepStrictEqual(await listedByKafka([]), all);
   deepStrictEqual(await listedByKafka(['Ongoing']), [kafkaId]);
   deepStrictEqual(await listed({ unfinished: true }), [kafkaId]);
@@ -124,5 +130,9 @@ export async function expectIdleIdsListedUntilExpiry(): Promise<void> {
     all.filter((id) => id.includes('k-2')).slice(0, 3),
   );
   await time.advance(retentionMs);
-  deepStrictEqual(await listed(), [kafkaId], 'S113 expiry must spare only the open transaction');
+  deepStrictEqual(
+    await listed(),
+    [kafkaId],
+    'rule idle-ids-keep-state: expiry must spare only the open transaction',
+  );
 }

@@ -53,7 +53,7 @@ async function setUp() {
     deepStrictEqual(
       actual,
       expected,
-      `B6.3 sequence ${baseSequence} got ${actual}, not ${expected}`,
+      `rule reject-sequence-gaps: sequence ${baseSequence} got ${actual}, not ${expected}`,
     );
   };
   await create();

@@ -162,7 +162,10 @@ export async function expectRevertedMachineNoticed(): Promise<void> {
   const stamped = record('brokerStamped', { ...broker, storageStamp: broker.storageStamp + 1 });
   await scene.run(quorum.propose(encodeChange([stamped])));
   await time.advance(1_000);
-  ok(world.reached.has('node-failed STALE_BROKER_EPOCH'), 'B3.10 a reverted broker carried on');
+  ok(
+    world.reached.has('node-failed STALE_BROKER_EPOCH'),
+    'rule mark-suspects-first: a reverted broker carried on',
+  );
   await time.advance(10_000);
   deepStrictEqual([scene.state()?.leader, scene.state()?.suspects], [undefined, [first.id]]);
 }

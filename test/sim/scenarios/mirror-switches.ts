@@ -1,4 +1,7 @@
-/** What a mirror and its promotion do with ACLs, settings and groups (S96, S97). Each throws if its rule is broken. */
+/**
+ * What a mirror and its promotion do with ACLs, settings and groups (rules mirrored-acls-never-widen and
+ * promotion-is-complete). Each throws if its rule is broken.
+ */
 import { deepStrictEqual, equal, match, ok, rejects } from 'node:assert/strict';
 import { openClient } from '../../../client/client.ts';
 import { offsetDeleteApi } from '../../../proto/kafka/messages/groups.ts';
@@ -85,7 +88,10 @@ export function expectDenialOnEveryBroker(): Promise<void> {
     await source.send('orders', 'secret');
     while (mirror.copiedBytes === 0) await world.sleep(1);
     const known = target.cluster.node(leader)?.running?.broker?.metadata.image.acls;
-    ok(known?.has(aclKey(denial('read topic orders'))), 'S96 the leader has the record first');
+    ok(
+      known?.has(aclKey(denial('read topic orders'))),
+      'rule mirrored-acls-never-widen: the leader has the record first',
+    );
   };
   return MirrorScene.play(script, { target: ['controller', 'broker', 'broker'] });
 }
@@ -279,7 +285,11 @@ export function expectNoPlanAllowsTooMuch(): void {
         const allowed = questions.filter((each) => referenceAllows([...local.values()], each));
         allowedHere += allowed.length;
         const leak = allowed.find((each) => !everAllowed.has(each));
-        equal(leak, undefined, `S96 the source has always denied ${JSON.stringify(leak)}`);
+        equal(
+          leak,
+          undefined,
+          `rule mirrored-acls-never-widen: the source has always denied ${JSON.stringify(leak)}`,
+        );
       }
     }
   }

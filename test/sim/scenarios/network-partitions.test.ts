@@ -116,7 +116,7 @@ describe('a broker that can connect to its peers but cannot accept their connect
 });
 
 describe('a leader cut off from its followers only', { tags: 'slow' }, () => {
-  /** Writes one record to leader 2, then cuts it off from brokers 3 and 4 (rule B3.20). */
+  /** Writes one record to leader 2, then cuts it off from brokers 3 and 4 (rule isolated-leader-yields). */
   async function cutOff(acks: Acks) {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker', 'broker'],
@@ -216,7 +216,7 @@ describe('a leader cut off from its followers only', { tags: 'slow' }, () => {
 describe('an active controller that voters reach but brokers do not', { tags: 'slow' }, () => {
   /**
    * Writes a record to brokers 1 to 3, then cuts the given brokers off from the active controller
-   * (rule B4.19).
+   * (rule isolated-controller-yields).
    */
   async function cutOff(...brokers: number[]) {
     const { world, cluster, client } = await startCluster(

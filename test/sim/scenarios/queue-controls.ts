@@ -1,4 +1,8 @@
-/** Scenarios for an operator's control of a queue: pause, rate, cancel and redrive (S77 to S80). */
+/**
+ * Scenarios for an operator's control of a queue: pause, rate, cancel and redrive
+ * (rules paused-queue-delivers-nothing, queue-rate-holds, cancellation-finishes-job and
+ * redrive-at-most-once).
+ */
 import { deepStrictEqual, ok, rejects } from 'node:assert';
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
@@ -47,7 +51,7 @@ export async function expectPauseHolds(): Promise<void> {
   await q.run(q.pause(1_000));
   leaderOf(q, 0).kill();
   await q.run(q.pause(4_000));
-  deepStrictEqual(values, [], 'S77 a paused queue delivered jobs');
+  deepStrictEqual(values, [], 'rule paused-queue-delivers-nothing: a paused queue delivered jobs');
   await q.run(q.client.admin.resumeQueue('mail'));
   await q.until(() => values.length === 3);
 }
@@ -64,7 +68,10 @@ export async function expectRateHolds(): Promise<void> {
     await q.run(q.pause(1_500));
   }
   const turns = Math.ceil((q.clock.now() - startMs) / 100);
-  ok(values.length <= turns, `S78 ${values.length} jobs were delivered in ${turns} turns`);
+  ok(
+    values.length <= turns,
+    `rule queue-rate-holds: ${values.length} jobs were delivered in ${turns} turns`,
+  );
   ok(values.length > 0.8 * turns, `only ${values.length} jobs were delivered in ${turns} turns`);
 }
 
@@ -78,7 +85,11 @@ export async function expectCancelHolds(): Promise<void> {
   const values = collect(q);
   await q.run(admin.cancelJob('mail', 'jobs/0@1'));
   await q.run(q.pause(1_000));
-  deepStrictEqual(values, [], 'S79 a cancellation let a job overtake another of its key');
+  deepStrictEqual(
+    values,
+    [],
+    'rule cancellation-finishes-job: a cancellation let a job overtake another of its key',
+  );
   const node = leaderOf(q, 0);
   // An early confirmation would leave the second change waiting behind the first one's slow write.
   node.slowDown(100);
@@ -88,7 +99,11 @@ export async function expectCancelHolds(): Promise<void> {
   node.start();
   await q.run(admin.retryJob('mail', 'jobs/0@0'));
   await q.drained();
-  deepStrictEqual(values, ['a', 'c'], 'S79 a cancelled job was delivered');
+  deepStrictEqual(
+    values,
+    ['a', 'c'],
+    'rule cancellation-finishes-job: a cancelled job was delivered',
+  );
 }
 
 /** Retries, cancels and redrives the dead jobs of one queue, beside another queue on the same topic. */
@@ -109,7 +124,15 @@ export async function expectRedriveRunsOnce(): Promise<void> {
   await q.run(admin.redriveQueue('mail'));
   await q.run(admin.redriveQueue('mail'));
   await q.drained();
-  deepStrictEqual(values, ['a', 'b'], 'S80 a settled dead letter was redriven');
-  deepStrictEqual(audited, ['a', 'b', 'c'], "S80 a queue ran another queue's dead job");
+  deepStrictEqual(
+    values,
+    ['a', 'b'],
+    'rule redrive-at-most-once: a settled dead letter was redriven',
+  );
+  deepStrictEqual(
+    audited,
+    ['a', 'b', 'c'],
+    "rule redrive-at-most-once: a queue ran another queue's dead job",
+  );
   await rejects(q.run(admin.retryJob('mail', 'dead/0@1')), { code: 'RECORD_FINISHED' });
 }

@@ -1,4 +1,7 @@
-/** Scenarios in which a worker that has prefetched jobs becomes slow, crashes or loses them (S120 to S122). */
+/**
+ * Scenarios in which a worker that has prefetched jobs becomes slow, crashes or loses them
+ * (rules share-writes-stay-in-order, prefetch-uses-no-attempts and workers-return-waiting-jobs).
+ */
 import { deepStrictEqual, ok } from 'node:assert';
 import { openClient } from '../../../client/client.ts';
 import type { Job, QueueWorkerOptions } from '../../../client/index.ts';
@@ -62,7 +65,7 @@ export async function expectSlowJobsSpread(
   const expected = numbered(20).map((value) => `${value}#1`);
   deepStrictEqual(runs.map((run) => run.label).sort(), expected.sort());
   const tookMs = Math.max(...runs.map(({ atMs }) => atMs)) + 1_000 - startMs;
-  ok(tookMs < 7_000, `S122 the jobs took ${tookMs} ms`);
+  ok(tookMs < 7_000, `rule workers-return-waiting-jobs: the jobs took ${tookMs} ms`);
 }
 
 /** The jobs behind one that hangs go to another worker after a moment, even from a new leader. */
@@ -79,7 +82,11 @@ export async function expectGivenBack(brokers: 1 | 3): Promise<void> {
   void q.client.queue('mail').run((job) => seen.push(label(job)));
   await q.run(q.pause(brokers === 3 ? 1_000 : 300));
   const expected = numbered(10).map((value) => `${value}#1`);
-  deepStrictEqual(seen, expected, 'S122 a busy worker kept its prefetched jobs');
+  deepStrictEqual(
+    seen,
+    expected,
+    'rule workers-return-waiting-jobs: a busy worker kept its prefetched jobs',
+  );
 }
 
 /** A worker dies with one job that it has renewed as running, and others that it never started. */
@@ -89,7 +96,11 @@ export async function expectCrashChargesOnlyRunning(): Promise<void> {
   await startStalling(q, { prefetch: 30 });
   await q.run(q.pause(1_500));
   q.cluster.crashClient('w');
-  deepStrictEqual((await finishRest(q)).sort(), ['a#1', 'b#1', 'running#2'], 'S121');
+  deepStrictEqual(
+    (await finishRest(q)).sort(),
+    ['a#1', 'b#1', 'running#2'],
+    'rule prefetch-uses-no-attempts',
+  );
 }
 
 /** A worker dies at once, with jobs that it never started. */
@@ -99,7 +110,11 @@ export async function expectCrashKeepsAttempts(): Promise<void> {
   await startStalling(q);
   q.cluster.crashClient('w');
   const seen = (await finishRest(q)).filter((each) => !each.startsWith('stalls'));
-  deepStrictEqual(seen, ['a#1', 'b#1'], 'S121 a job that never started lost an attempt');
+  deepStrictEqual(
+    seen,
+    ['a#1', 'b#1'],
+    'rule prefetch-uses-no-attempts: a job that never started lost an attempt',
+  );
   deepStrictEqual((await q.describe()).dead, 0);
 }
 
@@ -113,7 +128,10 @@ export async function expectPrefetchedPoisonDies(attempts: number, brokers: 1 | 
     return ready === 0 && inFlight === 0 && delayed === 0;
   };
   for (let crashes = 0; !(await isDone()); crashes++) {
-    ok(crashes <= attempts + 2, 'S121 a prefetched job keeps killing workers');
+    ok(
+      crashes <= attempts + 2,
+      'rule prefetch-uses-no-attempts: a prefetched job keeps killing workers',
+    );
     const host = `w${crashes}`;
     const { client } = await connectWorker(q, host);
     void client.queue('mail').run((job) => {
@@ -145,7 +163,11 @@ export async function expectOtherPartitionsSurvive(brokers: 1 | 3): Promise<void
   );
   await q.until(() => started === 2);
   await finishRest(q);
-  deepStrictEqual((await q.describe()).dead, 0, 'S121 a job died of a crash that it did not cause');
+  deepStrictEqual(
+    (await q.describe()).dead,
+    0,
+    'rule prefetch-uses-no-attempts: a job died of a crash that it did not cause',
+  );
 }
 
 /** Among instant jobs, every hundredth blocks the event loop for two seconds. */
@@ -163,7 +185,11 @@ export async function expectBlockingStopsPrefetch(): Promise<void> {
   });
   await q.drained();
   ok((held[0] ?? 0) > 1, 'the worker prefetched');
-  deepStrictEqual(held.slice(1), [1, 1, 1], 'S122 a worker that blocks went on prefetching');
+  deepStrictEqual(
+    held.slice(1),
+    [1, 1, 1],
+    'rule workers-return-waiting-jobs: a worker that blocks went on prefetching',
+  );
 }
 
 /** A suspect runs before the backlog ends, although the only worker could always prefetch. */
@@ -179,7 +205,7 @@ export async function expectSuspectNotStarved(): Promise<void> {
     .run((job) => sleep(clock, 5).then(() => seen.push(job.text())));
   q.cluster.crashClient('w');
   await q.drained();
-  ok(seen.indexOf('suspect') < 500, 'S121 prefetch starved a suspect');
+  ok(seen.indexOf('suspect') < 500, 'rule prefetch-uses-no-attempts: prefetch starved a suspect');
 }
 
 /** A busy worker's stream breaks while prefetched jobs are on their way. */
@@ -204,10 +230,17 @@ export async function expectLostPrefetchReturns(): Promise<void> {
   rpc.disconnect('host-1', 'w');
   rpc.release('host-1', 'w');
   await q.run(q.pause(1_000));
-  deepStrictEqual((await q.describe()).inFlight, 1, 'S122 lost jobs wait for a busy worker');
+  deepStrictEqual(
+    (await q.describe()).inFlight,
+    1,
+    'rule workers-return-waiting-jobs: lost jobs wait for a busy worker',
+  );
 }
 
-/** Two writes overlap while the coordinator refuses them, so the later one may reach it first (S120). */
+/**
+ * Two writes overlap while the coordinator refuses them, so the later one may reach it first
+ * (rule share-writes-stay-in-order).
+ */
 export async function expectOverlappingWritesKeepOrder(): Promise<void> {
   const q = await startQueue({ lockMs: 60_000 }, 3);
   const values = numbered(2_000);
@@ -246,5 +279,9 @@ export async function expectOverlappingWritesKeepOrder(): Promise<void> {
   await moveLeader(q);
   await q.until(async () => (await q.describe()).ready !== undefined);
   const { inFlight } = await q.describe();
-  deepStrictEqual(inFlight, values.length - acks.length, 'S120 a confirmed write was lost');
+  deepStrictEqual(
+    inFlight,
+    values.length - acks.length,
+    'rule share-writes-stay-in-order: a confirmed write was lost',
+  );
 }

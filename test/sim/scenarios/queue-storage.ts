@@ -67,10 +67,18 @@ export async function expectLocalJobsRunInOutage(respondsAfterMs: number): Promi
   await run(admin.electLeader(jobs, { leader: 1 }));
   await time.advance(3_000);
   await send('local');
-  await until('a local job runs at once (L12)', () => done.includes('local'), 500);
+  await until(
+    'a local job runs at once (rule queues-finish-every-job)',
+    () => done.includes('local'),
+    500,
+  );
   deepStrictEqual((await run(admin.describeQueue('mail'))).ready, 1);
   cluster.bucket.behavior = () => promptResponse;
-  await until('the other job runs after the outage (L12)', () => done.length > 1, 30_000);
+  await until(
+    'the other job runs after the outage (rule queues-finish-every-job)',
+    () => done.length > 1,
+    30_000,
+  );
   deepStrictEqual(done, ['local', 'remote']);
 }
 
@@ -102,9 +110,13 @@ export async function expectReceiveSkipsUnreadableJob(): Promise<void> {
   void client
     .queue('mail')
     .run((job) => void done.push(`${job.text()} ${job.attempt}`), { concurrency: 4 });
-  await until('the local job runs (L12)', () => done.length > 0, 3_000);
+  await until('the local job runs (rule queues-finish-every-job)', () => done.length > 0, 3_000);
   cluster.bucket.behavior = () => promptResponse;
-  await until('the other job runs after the outage (S32)', () => done.length > 1, 30_000);
+  await until(
+    'the other job runs after the outage (rule no-job-is-skipped)',
+    () => done.length > 1,
+    30_000,
+  );
   deepStrictEqual(done, ['local 1', 'remote 1']);
 }
 
@@ -115,7 +127,7 @@ export async function expectRecreatedTopicIsReadInFull(): Promise<void> {
   await send('first');
   await run(admin.alterQueue('mail', { attempts: 2 }));
   work();
-  await until('the first job runs (S32)', () => done.includes('first'));
+  await until('the first job runs (rule no-job-is-skipped)', () => done.includes('first'));
 }
 
 /** The job must be left on the follower too, which takes over. It expires once it is finished. */
@@ -128,7 +140,7 @@ export async function expectDelayedJobOutlivesRetention(place: 'disk' | 'bucket'
   await time.advance(2_500);
   ok(
     replicas().every(({ logStartOffset }) => logStartOffset === 0),
-    'S81 the job has expired',
+    'rule retention-waits-for-queues: the job has expired',
   );
   match(
     (await run(admin.health())).notes.join(),
@@ -136,7 +148,7 @@ export async function expectDelayedJobOutlivesRetention(place: 'disk' | 'bucket'
   );
   await run(admin.electLeader(jobs, { leader: 1 }));
   work();
-  await until('the job runs (S81)', () => done.includes('late'));
+  await until('the job runs (rule retention-waits-for-queues)', () => done.includes('late'));
   await until('it expires', () => replicas().every(({ logStartOffset }) => logStartOffset === 1));
   deepStrictEqual((await run(admin.health())).notes, []);
 }
@@ -155,7 +167,7 @@ export async function expectUnknownProgressHolds(): Promise<void> {
   deepStrictEqual(
     replicas().map(({ logStartOffset }) => logStartOffset),
     [0],
-    'S81 the job has expired',
+    'rule retention-waits-for-queues: the job has expired',
   );
 }
 
@@ -167,7 +179,11 @@ export async function expectSlowestQueueHolds(): Promise<void> {
   work();
   await send('job');
   await time.advance(2_000);
-  deepStrictEqual([done, replicas()[0]?.logStartOffset], [['job'], 0], 'S81 the job has expired');
+  deepStrictEqual(
+    [done, replicas()[0]?.logStartOffset],
+    [['job'], 0],
+    'rule retention-waits-for-queues: the job has expired',
+  );
   await run(admin.deleteQueue('idle'));
   await until('it expires with the idle queue', () => replicas()[0]?.logStartOffset === 1);
 }
@@ -194,7 +210,10 @@ export async function expectCompactionWaits(): Promise<void> {
     await time.advance(300);
   }
   await time.advance(1_000);
-  ok(!world.reached.has('log-compacted'), 'S81 unfinished jobs were compacted');
+  ok(
+    !world.reached.has('log-compacted'),
+    'rule retention-waits-for-queues: unfinished jobs were compacted',
+  );
   work();
   await until('compaction resumes', () => world.reached.has('log-compacted'));
   deepStrictEqual(done, ['a', 'b', 'c']);

@@ -117,7 +117,7 @@ export async function expectOnlyHolderReclaims(): Promise<void> {
   await q.until(async () => (await q.describe()).ready !== undefined);
   holder.findLeader();
   const refused = await q.run(holder.acknowledge(acks, undefined, 'other'));
-  strictEqual(refused.length, 1, 'S74 another worker reclaimed the job');
+  strictEqual(refused.length, 1, 'rule only-holder-reclaims: another worker reclaimed the job');
   deepStrictEqual(await q.run(holder.acknowledge(acks)), []);
 }
 

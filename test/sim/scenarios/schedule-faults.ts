@@ -56,6 +56,6 @@ export async function simulateScheduleFaults(seed: number): Promise<void> {
   const occurrences = await run(auditSchedule(auditor));
   ok(
     occurrences.length >= rounds && (occurrences.at(-1) ?? 0) > time.clock.wall() - 3_500,
-    'S84 the occurrences have stopped',
+    'rule skip-only-late-occurrences: the occurrences have stopped',
   );
 }

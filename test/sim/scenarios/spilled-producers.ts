@@ -1,4 +1,4 @@
-/** Scenarios for producers whose state has left a node's memory (B6.10). */
+/** Scenarios for producers whose state has left a node's memory (rule memory-changes-no-verdict). */
 import { deepStrictEqual, ok } from 'node:assert';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { produceApi } from '../../../proto/kafka/messages/records.ts';
@@ -66,7 +66,11 @@ async function setUp(protocol: Protocol) {
   };
   const write = async (sent: Write, expected: number | string) => {
     const actual = await run(send(sent));
-    deepStrictEqual(actual, expected, `B6.10 ${JSON.stringify(sent)} got ${actual}`);
+    deepStrictEqual(
+      actual,
+      expected,
+      `rule memory-changes-no-verdict: ${JSON.stringify(sent)} got ${actual}`,
+    );
   };
   for (let producerId = 0; producerId < 30; producerId++)
     for (const partition of [0, 1, 2]) await write({ producerId, partition }, producerId);

@@ -1,4 +1,7 @@
-/** Scenarios in which one principal tries to take all of a node's memory for state (S66 to S68). */
+/**
+ * Scenarios in which one principal tries to take all of a node's memory for state (rules state-quotas-hold,
+ * quotas-never-block-cleanup and state-keeps-its-owner).
+ */
 import { deepStrictEqual, match, ok, rejects, strictEqual } from 'node:assert';
 import { type Client, openClient } from '../../../client/client.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
@@ -110,14 +113,22 @@ export async function expectQuotaHolds(kind: keyof typeof writers): Promise<void
       () => undefined,
       (error) => HighwaterError.from(error),
     );
-  strictEqual(refusal?.code, 'STATE_QUOTA_EXCEEDED', `S66 ${kind} grew beyond the quota`);
+  strictEqual(
+    refusal?.code,
+    'STATE_QUOTA_EXCEEDED',
+    `rule state-quotas-hold: ${kind} grew beyond the quota`,
+  );
   match(refusal.message, /"tenant" would hold \d+ bytes .* state quota of 2%/);
   await write(operator, others);
 
   await setQuota(1);
   const before = await usage(kind);
   await restart();
-  deepStrictEqual(await usage(kind), before, `S68 a restart changed the charge for ${kind}`);
+  deepStrictEqual(
+    await usage(kind),
+    before,
+    `rule state-keeps-its-owner: a restart changed the charge for ${kind}`,
+  );
   const ratio = await createScraper(world)(
     node,
     `state_quota_used_ratio{principal="User:tenant",kind="${kind}"}`,
@@ -126,7 +137,7 @@ export async function expectQuotaHolds(kind: keyof typeof writers): Promise<void
   strictEqual(
     await write(tenant, first).catch(String),
     undefined,
-    'S67 an update that adds nothing was refused',
+    'rule quotas-never-block-cleanup: an update that adds nothing was refused',
   );
   await rejects(write(tenant, late), { code: 'STATE_QUOTA_EXCEEDED' });
   await setQuota(0);
@@ -144,7 +155,7 @@ export async function expectQueuePartitionsLimited(): Promise<void> {
   await run(tenant.admin.createQueue({ name: 'mail', topics: ['jobs'] }));
   await run(operator.admin.addPartitions('jobs', 8));
   const opened = await openCount();
-  ok(opened > 1 && opened < 8, `S66 the queue opened ${opened} partitions`);
+  ok(opened > 1 && opened < 8, `rule state-quotas-hold: the queue opened ${opened} partitions`);
 
   const refused = { code: 'STATE_QUOTA_EXCEEDED' };
   await run(operator.admin.createTopic({ name: 'wide', partitions: 8 }));
@@ -157,7 +168,11 @@ export async function expectQueuePartitionsLimited(): Promise<void> {
 
   await setQuota(1);
   await restart();
-  strictEqual(await openCount(), opened, 'S67 a stored queue partition did not open');
+  strictEqual(
+    await openCount(),
+    opened,
+    'rule quotas-never-block-cleanup: a stored queue partition did not open',
+  );
   await setQuota(0);
   strictEqual(await openCount(), 8);
   await run(tenant.admin.deleteQueue('mail'));
@@ -177,7 +192,11 @@ export async function expectAssignmentLimited(): Promise<void> {
   consumer.run(() => undefined).catch(() => undefined);
   strictEqual(await assignedCount(), 1);
   await run(operator.admin.addPartitions('jobs', 40));
-  strictEqual(await assignedCount(), 1, 'S66 the group was assigned partitions beyond its quota');
+  strictEqual(
+    await assignedCount(),
+    1,
+    'rule state-quotas-hold: the group was assigned partitions beyond its quota',
+  );
   await setQuota(0);
   strictEqual(await assignedCount(), 40);
 }
@@ -194,7 +213,11 @@ export async function expectWaitingJobsLimited(): Promise<void> {
   const done: unknown[] = [];
   void tenant.queue('mail').run((job) => void done.push(job.text()));
   await world.time.advance(5_000);
-  deepStrictEqual(done, [], 'S66 the queue tracked waiting jobs beyond its quota');
+  deepStrictEqual(
+    done,
+    [],
+    'rule state-quotas-hold: the queue tracked waiting jobs beyond its quota',
+  );
   ok(await usage('queue-records'));
   await setQuota(0);
   await world.time.advance(5_000);

@@ -1,6 +1,6 @@
 /**
- * Failures in the steps of a transaction that run at the same time (rules S110 to S112). They run as
- * tests, and against mutants.
+ * Failures in the steps of a transaction that run at the same time (rules ack-after-participant-commit,
+ * markers-stay-in-order and admit-only-before-markers). They run as tests, and against mutants.
  */
 import { deepStrictEqual, ok } from 'node:assert';
 import { offsetFetchApi } from '../../../proto/kafka/messages/groups.ts';
@@ -71,7 +71,10 @@ async function setUp(transactionVersion: 1 | 2 = 2) {
     cutFollowers(transactionsTopic, id);
     const reply = send().catch(() => 'disconnected');
     const early = await run(Promise.race([reply, world.sleep(200).then(() => undefined)]));
-    ok(early === undefined, `S110 the reply "${early}" came before the participant was recorded`);
+    ok(
+      early === undefined,
+      `rule ack-after-participant-commit: the reply "${early}" came before the participant was recorded`,
+    );
     return { reply };
   };
   /** Leaves a record in `t` of which no coordinator and no leader knows the transactional ID. */
@@ -87,8 +90,11 @@ async function setUp(transactionVersion: 1 | 2 = 2) {
   };
   /** Checks that committed readers get past an unrecorded write to `t`, and that no alert was raised. */
   const expectQuietAbort = async () => {
-    await expectOutput('L11', ['plain']);
-    ok(!world.reached.has('transaction-resolved'), 'L11 a transaction was reported as hanging');
+    await expectOutput('rule transactions-never-hang', ['plain']);
+    ok(
+      !world.reached.has('transaction-resolved'),
+      'rule transactions-never-hang: a transaction was reported as hanging',
+    );
   };
   return {
     ...scenario,
@@ -105,7 +111,7 @@ export const transactionFailovers = {
     await scene.kill(scene.coordinator);
     await expectReply(reply);
     await expectReply(producer.end('commit'));
-    await scene.expectOutput('S110', ['a']);
+    await scene.expectOutput('rule ack-after-participant-commit', ['a']);
   },
 
   async 'offsets are acknowledged once the next coordinator has recorded their group'() {
@@ -124,7 +130,7 @@ export const transactionFailovers = {
     await leaveUnrecordedWrite();
     await expectReply(producer.write('t', 'unrecorded'));
     await run(producer.end('commit'));
-    await expectOutput('S110', ['unrecorded']);
+    await expectOutput('rule ack-after-participant-commit', ['unrecorded']);
   },
 
   async 'a write that is aborted while its partition is being recorded is not acknowledged'() {
@@ -136,12 +142,15 @@ export const transactionFailovers = {
     const reply = producer.write('t', 'unrecorded');
     await recover();
     world.network.healAll();
-    ok((await run(reply)) !== 'NONE', 'S110 an aborted write was acknowledged');
+    ok(
+      (await run(reply)) !== 'NONE',
+      'rule ack-after-participant-commit: an aborted write was acknowledged',
+    );
     await scene.expectReply(producer.write('t', 'unrecorded'), 'UNKNOWN_PRODUCER_ID');
     await scene.expectReply(producer.end('abort'));
     await scene.expectReply(producer.write('t', 'next'));
     await scene.expectReply(producer.end('commit'));
-    await scene.expectOutput('S110', ['next']);
+    await scene.expectOutput('rule ack-after-participant-commit', ['next']);
   },
 
   async 'an unrecorded write does not take on the outcome of the next transaction'() {
@@ -153,7 +162,7 @@ export const transactionFailovers = {
     await recover();
     await expectReply(producer.write('t', 'next'));
     await expectReply(producer.end('commit'));
-    await expectOutput('S111', ['next']);
+    await expectOutput('rule markers-stay-in-order', ['next']);
   },
 
   async 'the next transaction adds no offsets to unrecorded ones'() {
@@ -163,7 +172,10 @@ export const transactionFailovers = {
     const recover = await scene.killWithCoordinator(scene.leaderOf(groupsTopic, group));
     await expectReply(producer.end('abort'));
     const reply = await run(producer.commitOffset(group, 'in', 1));
-    ok(reply !== 'NONE', 'S111 the offsets of two transactions are pending together');
+    ok(
+      reply !== 'NONE',
+      'rule markers-stay-in-order: the offsets of two transactions are pending together',
+    );
     await recover();
     await expectReply(producer.commitOffset(group, 'in', 1));
     await expectReply(producer.end('commit'));
@@ -184,11 +196,11 @@ export const transactionFailovers = {
     await expectReply(producer.write('near', 'abandoned'));
     await run(client.producer().send({ topic: 'near', value: 'plain' }));
     await time.advance(1_500);
-    await expectOutput('L11', ['plain'], 'near');
+    await expectOutput('rule transactions-never-hang', ['plain'], 'near');
     const { state, partitions } = await run(client.transactions.describe(id));
     deepStrictEqual([state, ...partitions.map(({ topic }) => topic)], ['aborting', 't', 'near']);
     await scene.kill(coordinator);
-    await expectOutput('S111', ['a']);
+    await expectOutput('rule markers-stay-in-order', ['a']);
   },
 
   async 'a repeated marker is not acknowledged before the first copy is replicated'() {
@@ -202,7 +214,7 @@ export const transactionFailovers = {
     deepStrictEqual(scene.logEnd('t', 0), 3);
     await scene.kill(scene.coordinator);
     await scene.kill(scene.leaderOf('t', 0));
-    await scene.expectOutput('S111', ['a']);
+    await scene.expectOutput('rule markers-stay-in-order', ['a']);
   },
 
   async 'a transaction with the same epoch waits for the markers of the previous one'() {
@@ -212,7 +224,10 @@ export const transactionFailovers = {
     world.network.cut(coordinator.id, leaderOf('t', 0).id);
     await expectReply(producer.end('commit'));
     const reply = await run(producer.addPartitions('t'));
-    ok(reply === 'CONCURRENT_TRANSACTIONS', 'S111 two unfinished transactions share an epoch');
+    ok(
+      reply === 'CONCURRENT_TRANSACTIONS',
+      'rule markers-stay-in-order: two unfinished transactions share an epoch',
+    );
   },
 
   async "a deposed coordinator cannot admit a delayed request after its successor's marker"() {
@@ -236,7 +251,7 @@ export const transactionFailovers = {
     deepStrictEqual(
       await scene.offsets(),
       [1, -1],
-      'S112 offsets were accepted after their marker',
+      'rule admit-only-before-markers: offsets were accepted after their marker',
     );
   },
 
@@ -251,7 +266,10 @@ export const transactionFailovers = {
     await scene.expectReply(producer.end('abort'));
     await time.advance(2_000);
     cluster.network.healAll();
-    ok((await run(reply)) !== 'NONE', 'S110 the write of an aborted transaction was acknowledged');
+    ok(
+      (await run(reply)) !== 'NONE',
+      'rule ack-after-participant-commit: the write of an aborted transaction was acknowledged',
+    );
     await scene.expectQuietAbort();
   },
 

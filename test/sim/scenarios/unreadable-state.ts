@@ -58,7 +58,11 @@ export async function expectUnreadableRefused(): Promise<void> {
   const offsets = commit.offsets.map((entry) => ({ ...entry, committedAtMs: 2 ** 53 }));
   void coordinator.commit('g', { ...commit, offsets }).catch(() => undefined);
   await time.advance(10);
-  deepStrictEqual(log.batches.length, 0, 'S63 an unreadable record was appended');
+  deepStrictEqual(
+    log.batches.length,
+    0,
+    'rule store-only-what-decodes: an unreadable record was appended',
+  );
 }
 
 /** A delayed job is listed in a block. Losing that block, or the head, must not finish the job. */
@@ -75,14 +79,21 @@ export async function expectJobSurvivesRepair(kind: 'block' | 'head'): Promise<v
   const workUntil = async (value: string): Promise<void> => {
     const worker = client.queue('q');
     const running = worker.run((job) => void done.add(String(job.value)));
-    ok(await time.runUntil(() => done.has(value), 20_000), `S65 the ${value} job was lost`);
+    ok(
+      await time.runUntil(() => done.has(value), 20_000),
+      `rule coordinator-repair-finishes-no-job: the ${value} job was lost`,
+    );
     await run(Promise.all([worker.close(), running]));
   };
   await workUntil('prompt');
   await time.advance(500);
   const target = await spoilRecord(scenario, queuesTopic, (key) => key.includes(kind));
   const { status } = await run(client.admin.health());
-  deepStrictEqual(status, 'unavailable', 'S64 the coordinator skipped an unreadable record');
+  deepStrictEqual(
+    status,
+    'unavailable',
+    'rule unreadable-state-is-not-served: the coordinator skipped an unreadable record',
+  );
   await run(client.admin.repairCoordinator(target, { acceptLoss: true }));
   await moveLeader(scenario, 'jobs', 0);
   await workUntil('delayed');

@@ -1,4 +1,7 @@
-/** Checks what the clients of one lock observed, and the log that it guards, against S34 to S36. */
+/**
+ * Checks what the clients of one lock observed, and the log that it guards, against
+ * rules lock-grants-are-linearizable, lock-tokens-never-fall and fence-stops-older-tokens.
+ */
 
 /** Times are on one clock that all clients share. */
 export type LockEvent = { readonly token: bigint } & (
@@ -37,9 +40,10 @@ export function* checkGrants(events: readonly LockEvent[]): Generator<string> {
     .sort((a, b) => Number(a.token - b.token));
   let latest = { token: 0n, atMs: -Infinity };
   for (const [index, { token, invokedMs, completedMs }] of grants.entries()) {
-    if (token === grants[index - 1]?.token) yield `S34 token ${token} was granted twice`;
+    if (token === grants[index - 1]?.token)
+      yield `rule lock-grants-are-linearizable: token ${token} was granted twice`;
     else if (completedMs < latest.atMs)
-      yield `S34 token ${latest.token} was in use at ${latest.atMs} ms, but ${token} was granted by ${completedMs} ms`;
+      yield `rule lock-grants-are-linearizable: token ${latest.token} was in use at ${latest.atMs} ms, but ${token} was granted by ${completedMs} ms`;
     const atMs = heldUntil.get(token) ?? invokedMs;
     if (atMs > latest.atMs) latest = { token, atMs };
   }
@@ -49,7 +53,8 @@ function* checkTokenOrder(log: readonly GuardedRecord[]): Generator<string> {
   const highest = new Map<number, bigint>();
   for (const { partition, offset, token } of log) {
     const before = highest.get(partition) ?? 0n;
-    if (token < before) yield `S35 token ${token} follows ${before} at ${partition}@${offset}`;
+    if (token < before)
+      yield `rule lock-tokens-never-fall: token ${token} follows ${before} at ${partition}@${offset}`;
     else highest.set(partition, token);
   }
 }
@@ -70,6 +75,6 @@ function* checkWrites(
         partition === event.partition && offset >= event.endOffset && token < event.token,
     );
     if (late !== undefined)
-      yield `S36 token ${late.token} is at ${late.partition}@${late.offset}, but ${event.token} fenced at ${event.endOffset}`;
+      yield `rule fence-stops-older-tokens: token ${late.token} is at ${late.partition}@${late.offset}, but ${event.token} fenced at ${event.endOffset}`;
   }
 }

@@ -28,7 +28,7 @@ CI's languages and micromamba, so that it can install what it needs.
   npm run suite -- release soak sweep   only these suites, or the steps whose names start like this
   npm run suite -- release --table      print the table, and run nothing
   npm run suite -- nightly              search new seeds for two hours, and run the endurance hour;
-                                       takes the same arguments, and starts anew once all has passed
+                                        takes the same arguments, and starts anew once all has passed
 
   --keep-earlier   do not repeat the steps that passed on an earlier commit
   --restart        forget all results, and draw new seeds

@@ -1,6 +1,6 @@
 /**
  * Linearizable reads that are cancelled while waiting for the controller must be freed, because
- * they no longer count towards any limit (F31).
+ * they no longer count towards any limit (rule large-subscriptions).
  */
 import { expect, it } from 'vitest';
 import { PartitionReader } from '../../../broker/api/fetch/partition-reader.ts';

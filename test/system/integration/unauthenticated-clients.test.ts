@@ -1,4 +1,7 @@
-/** Limits on what unauthenticated clients can call and how many resources they can hold (F24). */
+/**
+ * Limits on what unauthenticated clients can call and how many resources they can hold
+ * (rule invalid-credentials).
+ */
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { type ClientHttp2Stream, constants } from 'node:http2';

@@ -100,8 +100,8 @@ export type ReadRecords = (
 ) => Promise<RecordsResponse>;
 
 /**
- * Returns a reader that limits concurrent reads per partition (row F7). Each read fetches megabytes
- * over a shared connection, so a hundred at once would all time out.
+ * Returns a reader that limits concurrent reads per partition (row rule connection-floods). Each read
+ * fetches megabytes over a shared connection, so a hundred at once would all time out.
  */
 export function createRecordPageReader(clock: Clock): ReadRecords {
   const queue = new FairSemaphore(clock, { each: 2 });

@@ -1,6 +1,6 @@
 /**
  * Decides which ACLs carry over, and in which order, so that no copied ACL ever allows what the source has
- * always denied (S96).
+ * always denied (rule mirrored-acls-never-widen).
  *
  * Each copied ACL is stored together with a receipt, which is an ACL without effect. So any later process
  * can tell it from this cluster's own ACLs, and revoke it when the source does.

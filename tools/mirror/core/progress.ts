@@ -60,8 +60,9 @@ export function partitionName({
 }
 
 /**
- * The mirror's end is the only record of its progress, so it must not lie beyond the source's (S92). It may lie
- * before the source's start: the mirror deletes what the source deletes, so it would not have kept those records.
+ * The mirror's end is the only record of its progress, so it must not lie beyond the source's
+ * (rule mirror-keeps-offsets). It may lie before the source's start: the mirror deletes what the source
+ * deletes, so it would not have kept those records.
  */
 export function judgeBounds(source: Bounds, mirror: Bounds): Stop | undefined {
   if (mirror.end <= source.end) return undefined;
@@ -91,8 +92,9 @@ export function describeStop(partition: string, { reason, skipAt }: Stop): strin
 }
 
 /**
- * Selects the offsets to commit for one group (S94). None lies beyond the copied records, whose offsets new
- * ones would take. A group whose consumers have come here is never moved back.
+ * Selects the offsets to commit for one group (rule mirror-records-before-offsets). None lies beyond the
+ * copied records, whose offsets new ones would take. A group whose consumers have come here is never moved
+ * back.
  */
 export function planCommits(
   source: GroupState,
@@ -121,7 +123,10 @@ export function planRemovals(source: GroupState | undefined, mirror: GroupState)
   return mirror.offsets.filter((entry) => !kept.has(partitionName(entry)));
 }
 
-/** Lists what stands in the way of a promotion, given two samples that were taken some time apart (S95). */
+/**
+ * Lists what stands in the way of a promotion, given two samples that were taken some time apart
+ * (rule promote-only-when-quiet).
+ */
 export function findBlockers(before: Sample, now: Sample): string[] {
   const earlierEnds = new Map(
     before.partitions.map((each) => [partitionName(each), each.source.end]),

@@ -77,7 +77,10 @@ export function isMirror({ config }: LocalTopic): boolean {
   return topicState(readTopicSetting(config, 'guard.lock')).kind === 'mirroring';
 }
 
-/** A local topic gets records only if it was created for this very source (S93). Sorted by name. */
+/**
+ * A local topic gets records only if it was created for this very source (rule mirror-owns-its-topics).
+ * Sorted by name.
+ */
 export function pairTopics(
   sources: readonly SourceTopic[],
   locals: readonly LocalTopic[],

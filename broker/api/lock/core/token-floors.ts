@@ -3,7 +3,8 @@
  *
  * Nothing here is stored in the log. A token is admitted only if the coordinator proves it current
  * after the floor was created. It is then at least as high as any token that the partition accepted
- * before, so a floor can be forgotten at any time: by a failover, a restart or eviction (S35).
+ * before, so a floor can be forgotten at any time: by a failover, a restart or eviction
+ * (rule lock-tokens-never-fall).
  */
 
 /** A partition during one leader epoch. */

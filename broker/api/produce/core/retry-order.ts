@@ -1,5 +1,5 @@
 /**
- * Keeps a Kafka producer's batches in order when one of them is refused (rule B6.3). The log cannot
+ * Keeps a Kafka producer's batches in order when one of them is refused (rule reject-sequence-gaps). The log cannot
  * do this alone, because it knows nothing of refused batches.
  *
  * **A gap behind a refused batch is not an error.** The cause of a refusal can pass before the next

@@ -166,7 +166,7 @@ export interface Ownership {
 /** A committed offset: the group has processed every record below `offset`. */
 export interface OffsetRecord {
   readonly offset: Offset;
-  /** Leader epoch of the record before `offset`, used to detect truncation (rule B6.8). */
+  /** Leader epoch of the record before `offset`, used to detect truncation (rule positions-have-epochs). */
   readonly leaderEpoch: LeaderEpoch;
   readonly metadata: string;
   readonly committedAtMs: number;

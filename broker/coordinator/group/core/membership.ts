@@ -213,7 +213,7 @@ export function decideOwned(group: GroupState, owned: OwnedReport): Decided {
   const released: PartitionKey[] = [];
   for (const [key, { revoked }] of member.held) {
     if (owned.partitions.has(key)) continue;
-    // A report from an earlier generation cannot release what was revoked since (rule 6.11).
+    // A report from an earlier generation cannot release what was revoked since (rule consumer-groups).
     if (revoked !== undefined && revoked <= owned.generation) released.push(key);
   }
   if (released.length === 0) return decided([]);

@@ -118,7 +118,7 @@ export function decideDelete(group: GroupState): Decided | Rejection {
 }
 
 /**
- * Returns the check that keeps a partition's former owner from committing (rule B6.7).
+ * Returns the check that keeps a partition's former owner from committing (rule commits-are-fenced).
  *
  * - A native member may commit the partitions it holds, from the generation that assigned them.
  * - A KIP-848 member may do the same, and commit any partition in its current epoch.

@@ -111,7 +111,7 @@ function revokeUnwanted(draft: Draft, generation: number): void {
   }
 }
 
-/** The partitions that cannot be assigned until their holder releases them (rule 6.11). */
+/** The partitions that cannot be assigned until their holder releases them (rule consumer-groups). */
 function heldPartitions(draft: Draft): Set<PartitionKey> {
   const taken = new Set<PartitionKey>();
   for (const { held } of draft.members.values()) for (const key of held.keys()) taken.add(key);

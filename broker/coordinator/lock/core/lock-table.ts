@@ -5,7 +5,8 @@
  * replicated, but their leases are not, so a renewal costs no write.
  *
  * Invariants:
- * 1. A lock has at most one holder, and each holder's token is higher than the last one's (S34).
+ * 1. A lock has at most one holder, and each holder's token is higher than the last one's
+ *    (rule lock-grants-are-linearizable).
  * 2. Waiters are granted the lock in arrival order, and only while their lease is known to run.
  * 3. A lease that has expired is never extended.
  */
@@ -121,7 +122,7 @@ export function liveToken(table: LockTable, name: string, nowMs: number): bigint
 
 /**
  * Starts the leases of a table that was just loaded. The previous coordinator may go on renewing
- * them until its broker lease ends (rule 6.8), so each lasts that much longer than its TTL.
+ * them until its broker lease ends (rule failure-detection), so each lasts that much longer than its TTL.
  */
 export function inheritLeases(table: LockTable, nowMs: number, brokerLeaseMs: number): void {
   for (const { holder, waiters } of table.locks.values())

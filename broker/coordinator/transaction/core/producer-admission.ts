@@ -8,13 +8,13 @@
  *
  * **Early admission.** A first write may be appended as soon as the coordinator has decided to add the
  * participant, so that both logs replicate at once. A coordinator's failover can lose that decision,
- * so the write is acknowledged only once the participant is *recorded* (rule S110). A producer commits
- * only what was acknowledged, so no commit relies on an unrecorded write. If its verification fails,
- * or a new leader inherits it, the hanging resolver asks about it at once, and aborts it unless a
- * coordinator has recorded it (rule L11).
+ * so the write is acknowledged only once the participant is *recorded* (rule ack-after-participant-commit).
+ * A producer commits only what was acknowledged, so no commit relies on an unrecorded write. If its
+ * verification fails, or a new leader inherits it, the hanging resolver asks about it at once, and aborts
+ * it unless a coordinator has recorded it (rule transactions-never-hang).
  *
  * **Overlap.** The next transaction can be admitted before this one's marker arrives. It has another
- * epoch, and neither its writes nor its marker may pass that marker (rule S111). So the unresolved
+ * epoch, and neither its writes nor its marker may pass that marker (rule markers-stay-in-order). So the unresolved
  * writes of a producer always belong to one transaction, which their epoch names.
  */
 import type { ProducerIdentity } from './transaction-state.ts';

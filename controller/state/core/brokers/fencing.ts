@@ -1,10 +1,11 @@
 /**
  * Fences a broker: removes it from every ISR and starts an election wherever it was the leader.
- * Even the last leader leaves the ISR (rule B3.8). Below min ISR it moves to the ELR (rule B3.7).
+ * Even the last leader leaves the ISR (rule leave-isr-before-fencing). Below min ISR it moves to the ELR
+ * (rule elr-below-min-isr).
  *
  * Nodes apply a change synchronously. One that touched 10,000 partitions would stall them long
  * enough to lose the quorum leader and broker leases. A large broker is therefore fenced in
- * batches. From the first batch on it is `stopping`, so it cannot rejoin an ISR (rule B3.3).
+ * batches. From the first batch on it is `stopping`, so it cannot rejoin an ISR (rule reject-ineligible-members).
  */
 import {
   type BrokerImage,
@@ -42,7 +43,7 @@ export interface ReleaseBatch {
 }
 
 /**
- * How far a replica's log can be trusted (rule 6.6). An `unconfirmed` log looks intact but went
+ * How far a replica's log can be trusted (rule replica-eligibility). An `unconfirmed` log looks intact but went
  * through an unclean shutdown. A `suspect` log is known or likely to have lost records.
  */
 export type LogTrust = 'intact' | 'unconfirmed' | 'suspect';
@@ -127,7 +128,7 @@ interface FenceOptions {
 
 /**
  * Returns the next batch of a fence. The broker is marked as fenced last, so that no committed ISR
- * contains a fenced broker (invariant S10).
+ * contains a fenced broker (invariant rule replica-sets-agree).
  */
 export function fence(
   image: MetadataImage,

@@ -66,7 +66,7 @@ export function decideHeartbeat(
   const incarnation = { nodeId, brokerEpoch };
   const subject = `broker ${nodeId}`;
   // Either the heartbeat was delayed, or the machine was reverted with its memory. In that case the
-  // renewal skips a stamp, from which the broker can tell (rule B3.10).
+  // renewal skips a stamp, from which the broker can tell (rule mark-suspects-first).
   const isBehind = request.storageStamp < broker.storageStamp;
   const nextStorageStamp = broker.storageStamp + (renewsStamp || isBehind ? 1 : 0);
   const result = (fenced: boolean, mayShutDown = false): HeartbeatResult => ({
@@ -88,7 +88,7 @@ export function decideHeartbeat(
   };
 
   if (broker.state === 'fenced') {
-    // A broker may serve only once it has applied its own registration (rule B3.12).
+    // A broker may serve only once it has applied its own registration (rule unfence-when-caught-up).
     const hasMetadata = request.revision >= brokerEpoch;
     const isReady = hasMetadata && !request.diskFailing && !isBehind;
     if (!isReady || request.wantsShutdown) return decided(result(true, request.wantsShutdown));
@@ -131,7 +131,7 @@ export function decideHeartbeat(
 /**
  * Whether the heartbeat only renews a lease, and so need not wait for the changes in flight. Those of
  * a large failover can take longer than the lease. `pending` includes them, because one may fence
- * this very broker (rule B3.13).
+ * this very broker (rule check-lease-after-stall).
  */
 export function isRoutineHeartbeat(
   committed: Pick<MetadataImage, 'brokers'>,
@@ -143,7 +143,7 @@ export function isRoutineHeartbeat(
   return !wantsShutdown && !diskFailing && isActiveIn(committed) && isActiveIn(pending);
 }
 
-/** Looks up the sender of a request, rejecting an unknown broker or a stale epoch (rule 6.2). */
+/** Looks up the sender of a request, rejecting an unknown broker or a stale epoch (rule fencing-epochs). */
 export function registeredBroker(
   image: Pick<MetadataImage, 'brokers'>,
   request: { readonly nodeId: NodeId; readonly brokerEpoch: BrokerEpoch },

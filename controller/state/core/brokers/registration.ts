@@ -1,9 +1,10 @@
 /**
  * Broker registration: assigns a new incarnation its epoch and checks its storage.
  *
- * Replicas that may have lost data are marked as suspect (rules 6.6, B3.10). A large broker takes
- * several changes for that, like a fence. The last one checks every partition and also holds the
- * registration, so no election can count an unmarked replica of the new incarnation.
+ * Replicas that may have lost data are marked as suspect (rules replica-eligibility and
+ * mark-suspects-first). A large broker takes several changes for that, like a fence. The last one checks
+ * every partition and also holds the registration, so no election can count an unmarked replica of the new
+ * incarnation.
  */
 import { emptyHistory, type History, wasAbandoned } from '../../../../proto/metadata/history.ts';
 import {
@@ -131,7 +132,8 @@ export function decideRegistration(
 
 /**
  * Warns when a voter's storage was replaced or rolled back, which nothing else would reveal. With a
- * new disk it no longer votes (rule B4.9). With an older copy it may have voted despite forgotten votes.
+ * new disk it no longer votes (rule voter-includes-storage-id). With an older copy it may have voted
+ * despite forgotten votes.
  */
 function lostVoterEvent(
   image: MetadataImage,

@@ -1,12 +1,12 @@
 /**
- * Broker sessions and failure detection (rule 6.8). A broken connection is a hint of failure, and
+ * Broker sessions and failure detection (rule failure-detection). A broken connection is a hint of failure, and
  * missing heartbeats are the proof. Only a refused connection ends a session at once. After a mere
  * reset, the broker gets as long as a reconnection takes at its distance, within its session.
  *
  * Brokers send heartbeats to every controller, so a new active controller continues from its own
  * last contact. All times use a session clock that does not advance while this process is stalled.
  *
- * A session never times out before a lease that this controller granted (rule 6.7). It can end
+ * A session never times out before a lease that this controller granted (rule broker-leases). It can end
  * before a lease from the previous controller, or early because its connection broke. Until the
  * lease ends, a deposed leader may acknowledge writes at `none` and `leader`, which no failover
  * guarantees to keep. Waiting for the lease would add a session timeout to every failover of a node

@@ -1,6 +1,6 @@
 /**
  * Tracks the partition elections in progress, collects replica reports, and turns decided elections
- * into records (rule 6.5). The rule that picks the winner is in `election.ts`.
+ * into records (rule elections-compare-logs). The rule that picks the winner is in `election.ts`.
  *
  * The start of an election is committed, but reports are kept only in memory. Brokers resend them
  * to every controller until the election ends, so a new active controller soon has them all. Grace
@@ -52,7 +52,7 @@ import {
 const evaluationIntervalMs = 1_000;
 const evaluationIntervalMsPerElection = 0.25;
 /**
- * How long to wait for the successor of a transfer. This covers a brief stall (rule 6.8) but not a
+ * How long to wait for the successor of a transfer. This covers a brief stall (rule failure-detection) but not a
  * session timeout, because the partition accepts no writes in the meantime.
  */
 export const successorGraceMs = 500;
@@ -182,7 +182,7 @@ export function recordReports(
   reports: readonly PartitionReport[],
 ): OpenElection[] {
   const { nodeId, brokerEpoch } = from;
-  // Ignore an earlier incarnation, whose storage may since have been lost (rule B3.9).
+  // Ignore an earlier incarnation, whose storage may since have been lost (rule broker-epochs-increase).
   if (image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return [];
   // Deduplicate, or a repeated report would decide the same election twice.
   const touched = new Set<OpenElection>();
@@ -265,7 +265,7 @@ function evaluateOpenElection(
 /**
  * Builds the input of {@link evaluateElection}. Fenced brokers are neither counted nor waited for.
  * Nor are stopping brokers outside the ISR: winning would put them back in it, and a batched fence
- * would never finish (rule B3.8).
+ * would never finish (rule leave-isr-before-fencing).
  */
 export function buildElectionInput(
   elections: ElectionTracker,

@@ -1,5 +1,5 @@
 /**
- * Decides when a partition's leader election is complete, and who wins (rule 6.5).
+ * Decides when a partition's leader election is complete, and who wins (rule elections-compare-logs).
  *
  * An election starts with a committed record that raises the leader epoch and clears the leader.
  * Each replica that applies it stops accepting data from lower epochs, and reports its verified
@@ -119,7 +119,7 @@ export function evaluateElection(election: ElectionInput, nowMs: number): Electi
 
 /**
  * Skips a replica outside the ISR, ELR and semi-sync set if its log start offset is lower than all
- * of theirs. Record deletion waits only for those sets (rule B3.4), so electing it would restore
+ * of theirs. Record deletion waits only for those sets (rule join-isr-when-caught-up), so electing it would restore
  * deleted records. Skipping is safe, because the election does not depend on its report.
  */
 function electableReports(

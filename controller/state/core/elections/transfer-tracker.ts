@@ -210,7 +210,7 @@ function yieldingLeader(
 }
 
 /**
- * Delays returning leadership to a broker that yielded it (rule B3.20). Being in sync does not
+ * Delays returning leadership to a broker that yielded it (rule isolated-leader-yields). Being in sync does not
  * prove that followers can reach it, and each failed attempt blocks writes until they count as
  * lagging. The delay equals the time since the series began, so it starts at zero and grows while
  * the problem lasts.

@@ -1,5 +1,5 @@
 /**
- * Partition leadership transfers (rule 6.5). A committed record names the successor. The leader
+ * Partition leadership transfers (rule elections-compare-logs). A committed record names the successor. The leader
  * stops appending and reports when the successor has stored everything, and only then does the
  * election start. No acknowledged or pending write is truncated.
  *

@@ -1,6 +1,6 @@
 /**
  * Says how large partitions are and which brokers have room for them, from one round of reports
- * (rule B3.32). A broker's capacity is its logs plus its free space above the reserve.
+ * (rule rebuild-targets). A broker's capacity is its logs plus its free space above the reserve.
  */
 import type { HostedPartition, MetadataImage } from '../../../../proto/metadata/image.ts';
 import type { NodeId, TopicId } from '../../../../proto/model/ids.ts';

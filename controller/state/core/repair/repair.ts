@@ -4,11 +4,12 @@
  * and survives a controller failover.
  *
  * Invariants:
- * 1. Only a lost or displaced replica is replaced, and nothing changes in a wide outage (rule B3.30).
+ * 1. Only a lost or displaced replica is replaced, and nothing changes in a wide outage
+ *    (rule rebuild-only-lost-brokers).
  * 2. A partition is left alone while it has no leader, or while a reassignment that is not a repair
- *    adds replicas to it (rule B3.31).
- * 3. The target is healthy, has room, and keeps the machine and rack rules (rule B3.32).
- * 4. A replica returns to a rack only while all of the partition's replicas are in sync (rule B3.34).
+ *    adds replicas to it (rule rebuild-exemptions).
+ * 3. The target is healthy, has room, and keeps the machine and rack rules (rule rebuild-targets).
+ * 4. A replica returns to a rack only while all of the partition's replicas are in sync (rule restore-rack-spread).
  */
 
 import { deltaBetween } from '../../../../proto/metadata/delta.ts';

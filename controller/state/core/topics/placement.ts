@@ -1,6 +1,6 @@
 /**
  * Replica placement. It is deterministic given a random number, never puts two replicas of a
- * partition on one machine (S43), and otherwise has these priorities:
+ * partition on one machine (rule one-replica-per-machine), and otherwise has these priorities:
  *
  * 1. Place enough replicas on healthy brokers for the partition to accept writes.
  * 2. Spread each partition over as many racks as possible, even onto brokers that are drained, full
@@ -141,7 +141,7 @@ export function chooseReplacement(
 }
 
 /**
- * Returns the rack goal of a partition for which the controller has chosen `target` (rule B3.34). A
+ * Returns the rack goal of a partition for which the controller has chosen `target` (rule restore-rack-spread). A
  * replacement aims at the spread that the partition had `before`, and anything else at the best one.
  */
 export function chooseRackGoal(

@@ -127,7 +127,7 @@ export function decideCreateTopic(
   return decided({ topicId }, [...preparation, ...created], [event]);
 }
 
-/** Brokers delete a topic's data only in response to this record (rule 6.14). */
+/** Brokers delete a topic's data only in response to this record (rule explicit-deletion). */
 export function decideDeleteTopic(
   image: MetadataImage,
   name: string,
@@ -273,7 +273,7 @@ function resolveShape(image: MetadataImage, request: CreateTopic): Shape | Rejec
 
 /**
  * All replicas start empty, so the first active one leads without an election. If the ISR is below
- * min ISR, nothing can be committed, so the inactive replicas go in the ELR (rule B3.7).
+ * min ISR, nothing can be committed, so the inactive replicas go in the ELR (rule elr-below-min-isr).
  */
 function newPartition(
   image: MetadataImage,

@@ -1,6 +1,6 @@
 /**
- * Validates topic requests before they reach the metadata log (F19, F21). Each function returns a
- * rejection, or undefined if the value is acceptable.
+ * Validates topic requests before they reach the metadata log (rules invalid-topic-names and
+ * invalid-admin-requests). Each function returns a rejection, or undefined if the value is acceptable.
  */
 import { replicaCount } from '../../../../proto/metadata/cluster-limits.ts';
 import {
@@ -161,7 +161,7 @@ export function validateAssignment(
 
 /**
  * Rejects settings that are unknown, out of range, contradictory, or above the replication factor
- * (rule B3.19).
+ * (rule min-isr-changes).
  */
 export function validateConfig(
   config: ReadonlyMap<string, string>,

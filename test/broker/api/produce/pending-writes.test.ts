@@ -1,4 +1,4 @@
-/** Bad-input case F34: writes pile up behind an unresponsive follower. */
+/** Bad-input case rule waiting-writes: writes pile up behind an unresponsive follower. */
 import { describe, expect, it } from 'vitest';
 import {
   type PartitionWrite,

@@ -5,7 +5,7 @@
  *
  * Checked invariants:
  * - When its session expires, the broker holds no lease, and regains none until it has applied the
- *   fencing (rule 6.7).
+ *   fencing (rule broker-leases).
  * - The broker follows the controller with the highest term it has seen.
  */
 import {
@@ -103,7 +103,7 @@ class LeaseSimulation {
     this.#step({ kind: 'timer', nowMs: this.#nowMs });
     if (this.#broker.isLeaseHeld) {
       throw new Violation(
-        `S25 a lease is held until ${this.#broker.leaseUntilMs}, and the session has ended`,
+        `rule no-weak-acks-without-lease: a lease is held until ${this.#broker.leaseUntilMs}, and the session has ended`,
       );
     }
     this.#fences++;
@@ -170,13 +170,17 @@ class LeaseSimulation {
       this.#latestTerm = Math.max(this.#latestTerm, input.response.term);
     }
     if (this.#broker.isLeaseHeld && this.#broker.applied < this.#fences) {
-      throw new Violation('S25 a lease is held by a broker that does not know of its fence');
+      throw new Violation(
+        'rule no-weak-acks-without-lease: a lease is held by a broker that does not know of its fence',
+      );
     }
     if (this.#broker.brokerEpoch !== ownEpoch) {
-      throw new Violation('B3.9 the epoch of a process changed');
+      throw new Violation('rule broker-epochs-increase: the epoch of a process changed');
     }
     if (this.#broker.term < this.#latestTerm) {
-      throw new Violation(`B3.5 term ${this.#broker.term} is followed after ${this.#latestTerm}`);
+      throw new Violation(
+        `rule ignore-older-partition-epochs: term ${this.#broker.term} is followed after ${this.#latestTerm}`,
+      );
     }
   }
 

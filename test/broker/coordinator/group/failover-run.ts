@@ -1,4 +1,7 @@
-/** Moves a group's coordinator again and again, sooner than any member's timeout (S49). */
+/**
+ * Moves a group's coordinator again and again, sooner than any member's timeout
+ * (rule sessions-last-their-timeout).
+ */
 import { ok } from 'node:assert';
 import { currentMembers } from '../../../../broker/coordinator/group/core/group-state.ts';
 import type { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
@@ -44,10 +47,19 @@ export async function runFailovers(
     return [...loaded.coordinator.peekAll()].some((group) => currentMembers(group).has('m'));
   };
   await Promise.all([send(true), loaded.runFor(1_000)]);
-  ok(await survives(sessionTimeoutMs - 1_000), 'S49 the member was removed before its timeout');
+  ok(
+    await survives(sessionTimeoutMs - 1_000),
+    'rule sessions-last-their-timeout: the member was removed before its timeout',
+  );
   await loaded.settle(send(false));
-  ok(await survives(sessionTimeoutMs - 1_000), 'S49 silence from before its last request counted');
-  ok(!(await survives(sessionTimeoutMs)), 'S49 failovers keep a dead member in its group');
+  ok(
+    await survives(sessionTimeoutMs - 1_000),
+    'rule sessions-last-their-timeout: silence from before its last request counted',
+  );
+  ok(
+    !(await survives(sessionTimeoutMs)),
+    'rule sessions-last-their-timeout: failovers keep a dead member in its group',
+  );
   ok(
     [...loaded.coordinator.peekAll()].every(({ waits }) => waits.size === 0),
     'a wait outlived its member',

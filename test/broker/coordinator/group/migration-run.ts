@@ -1,6 +1,7 @@
 /**
  * Rolls a group at random between eager, cooperative, KIP-848 and native members, on a real coordinator
- * that fails over now and then. No member times out, so the checks can be exact (S45, S47, S48).
+ * that fails over now and then. No member times out, so the checks can be exact
+ * (rules old-generations-cannot-commit, one-owner-per-partition and type-change-fences-no-member).
  */
 import { deepStrictEqual, ok } from 'node:assert';
 import type { ClassicView } from '../../../../broker/coordinator/group/classic-groups.ts';
@@ -234,7 +235,10 @@ class MigrationRun {
     await this.#loaded.runFor(200);
     await this.#loaded.time.advance(1);
     const owned = [...this.#slots.values()].flatMap((member) => member.owned);
-    ok(new Set(owned).size === owned.length, `S47 a partition has two owners: ${owned.join()}`);
+    ok(
+      new Set(owned).size === owned.length,
+      `rule one-owner-per-partition: a partition has two owners: ${owned.join()}`,
+    );
   }
 
   /** The owner of a random partition can commit it in a transaction, and its former owners cannot. */
@@ -259,8 +263,15 @@ class MigrationRun {
             offsets,
           });
           if (claim !== current)
-            ok(code !== undefined, `S45 former owner ${claim.memberId} committed`);
-          else ok(code === undefined || isUnsure, `S48 owner ${claim.memberId} got ${code}`);
+            ok(
+              code !== undefined,
+              `rule old-generations-cannot-commit: former owner ${claim.memberId} committed`,
+            );
+          else
+            ok(
+              code === undefined || isUnsure,
+              `rule type-change-fences-no-member: owner ${claim.memberId} got ${code}`,
+            );
         }),
       ),
     );

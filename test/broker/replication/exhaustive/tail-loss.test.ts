@@ -14,7 +14,9 @@ describe.each(['all', 'semi-sync'] as const)(
     }, 300_000);
 
     it('lose a record if a shortened log still claims the leader epoch it last matched', () => {
-      expect(searchTailLoss({ ...options, checksVerifiedEnd: false }).violation).toMatch(/^S1/);
+      expect(searchTailLoss({ ...options, checksVerifiedEnd: false }).violation).toMatch(
+        /^rule leader-has-acked-records/,
+      );
     });
   },
 );

@@ -105,11 +105,11 @@ class TailLossModel {
     const { leader, replicas } = model.partition;
     if (leader === undefined)
       return this.#elect(model, replicas) === undefined
-        ? 'L2 no leader although all replicas responded'
+        ? 'rule partitions-get-leaders: no leader although all replicas responded'
         : undefined;
     return replicaOf(model, leader).log.startsWith(model.acknowledged)
       ? undefined
-      : 'S1 the leader lacks an acknowledged record';
+      : 'rule leader-has-acked-records: the leader lacks an acknowledged record';
   }
 
   /** Acknowledges as much as the level allows. */

@@ -8,7 +8,10 @@ import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { Violation } from './violation.ts';
 import type { AckedRecord, SessionToken, TestBroker, World } from './world-state.ts';
 
-/** S14: when a record is acknowledged, every replica that its acks level requires has stored it. */
+/**
+ * Rule acks-are-accurate: when a record is acknowledged, every replica that its acks level requires has
+ * stored it.
+ */
 export function onAck(
   world: World,
   broker: TestBroker,
@@ -20,14 +23,16 @@ export function onAck(
   world.trace?.push(`${broker.node}: ack ${acks} of ${id} at ${at}`);
   if (broker.records[at]?.id !== id)
     throw new Violation(`record ${id} acked at wrong offset ${at}`);
-  if (broker.storedEnd <= at && acks !== 'none') throw new Violation(`S14 unflushed ack of ${id}`);
+  if (broker.storedEnd <= at && acks !== 'none')
+    throw new Violation(`rule acks-are-accurate: unflushed ack of ${id}`);
   if (!broker.core.isLeaseHeld && (acks === 'none' || acks === 'leader')) {
-    throw new Violation(`S25 ack of ${id} without a lease`);
+    throw new Violation(`rule no-weak-acks-without-lease: ack of ${id} without a lease`);
   }
   keepToken(world, { id, at, epoch: receipt.leaderEpoch });
   if (receipt.isFallback || acks === 'none' || acks === 'leader') return;
   const { role } = broker.core;
-  if (role.kind !== 'leader') throw new Violation('S14 ack by a node that does not lead');
+  if (role.kind !== 'leader')
+    throw new Violation('rule acks-are-accurate: ack by a node that does not lead');
   const holders = world.brokers.filter(
     (other) => other.records[at]?.id === id && other.storedEnd > at,
   );
@@ -36,10 +41,14 @@ export function onAck(
     const isr = role.pending?.maximalIsr ?? role.committed.isr;
     const lacking = isr.filter((node) => !holders.some((holder) => holder.node === node));
     const blamed = lacking.filter((node) => world.brokers[node - 1]?.hasLostStorage !== true);
-    if (blamed.length > 0) throw new Violation(`S14 ack of ${id}, not stored by ${blamed.join()}`);
-    if (broker.core.watermark <= at) throw new Violation(`S14 ack of ${id} above the watermark`);
+    if (blamed.length > 0)
+      throw new Violation(`rule acks-are-accurate: ack of ${id}, not stored by ${blamed.join()}`);
+    if (broker.core.watermark <= at)
+      throw new Violation(`rule acks-are-accurate: ack of ${id} above the watermark`);
   } else if (holders.length + lost.length < world.options.semiSyncReplicas) {
-    throw new Violation(`S14 semi-sync ack of ${id} with ${holders.length} holders`);
+    throw new Violation(
+      `rule acks-are-accurate: semi-sync ack of ${id} with ${holders.length} holders`,
+    );
   }
   const known = world.ghost.acks.some((ack) => ack.id === id && ack.acks === acks);
   if (known) return;
@@ -48,7 +57,10 @@ export function onAck(
   world.ghost.acks.push({ id, at, acks, lostBy });
 }
 
-/** S8, S16: a record visible to readers must be as durable as one acknowledged with acks=all. */
+/**
+ * Rules watermarks-are-ordered and read-records-stay-readable: a record visible to readers must be as
+ * durable as one acknowledged with acks=all.
+ */
 export function onWatermark(world: World, broker: TestBroker): void {
   const { role, watermark } = broker.core;
   if (role.kind !== 'leader' || world.options.isOverBudget === true) return;
@@ -61,33 +73,42 @@ export function onWatermark(world: World, broker: TestBroker): void {
   }
 }
 
-/** S1, S9: each epoch has one leader, which has every record whose guarantee still applies. */
+/**
+ * Rules leader-has-acked-records and one-leader-per-epoch: each epoch has one leader, which has every
+ * record whose guarantee still applies.
+ */
 export function onBecameLeader(world: World, broker: TestBroker): void {
   const { role } = broker.core;
   if (role.kind !== 'leader' || world.options.isOverBudget === true) return;
   const before = world.ghost.leaders.get(role.epoch);
-  if (before !== undefined) throw new Violation(`S9 epoch ${role.epoch} led twice`);
+  if (before !== undefined)
+    throw new Violation(`rule one-leader-per-epoch: epoch ${role.epoch} led twice`);
   world.ghost.leaders.set(role.epoch, broker.node);
   // Ignore a broker that learns late about an epoch that is already over.
   if (role.epoch !== world.controller.leaderEpoch) return;
   for (const ack of world.ghost.acks) {
     if (!isGuaranteed(world, ack) || broker.records[ack.at]?.id === ack.id) continue;
     throw new Violation(
-      `S1 leader ${broker.node} of epoch ${role.epoch} lacks ${ack.id}, acked at ${ack.acks}`,
+      `rule leader-has-acked-records: leader ${broker.node} of epoch ${role.epoch} lacks ${ack.id}, acked at ${ack.acks}`,
     );
   }
 }
 
-/** S12: committed records are never truncated. Within the fault budget, no replica even halts. */
+/**
+ * Rule committed-records-stay: committed records are never truncated. Within the fault budget, no replica
+ * even halts.
+ */
 export function onTruncation(world: World, node: NodeId, effect: TruncationEffect): void {
   const isOverBudget = world.options.isOverBudget === true;
   if (effect.kind === 'halt' && !isOverBudget) {
     throw new Violation(
-      `S12 node ${node} would truncate to ${effect.truncateTo}, below its watermark`,
+      `rule committed-records-stay: node ${node} would truncate to ${effect.truncateTo}, below its watermark`,
     );
   }
   if (effect.kind === 'truncate' && effect.keepCopy) {
-    throw new Violation(`S12 node ${node} truncated to ${effect.to}, below its watermark`);
+    throw new Violation(
+      `rule committed-records-stay: node ${node} truncated to ${effect.to}, below its watermark`,
+    );
   }
 }
 
@@ -99,7 +120,8 @@ export function checkWorld(world: World): void {
   for (const broker of world.brokers) {
     const { core } = broker;
     if (!broker.isUp) continue;
-    if (core.watermark > core.log.end) throw new Violation(`S8 watermark above end`);
+    if (core.watermark > core.log.end)
+      throw new Violation(`rule watermarks-are-ordered: watermark above end`);
     if (core.log.end !== (broker.truncation?.to ?? broker.records.length))
       throw new Violation('the log end offset in the core differs from the disk');
     if (core.role.kind === 'leader') {
@@ -114,19 +136,24 @@ export function checkWorld(world: World): void {
   checkReaders(world);
 }
 
-/** B3.12: an unfenced broker has applied the metadata up to its registration. */
+/** Rule unfence-when-caught-up: an unfenced broker has applied the metadata up to its registration. */
 function checkServing({ brokers, controller: { production } }: World): void {
   if (production === undefined) return;
   for (const { node, isUp, core, applied } of brokers) {
     const known = production.image.brokers.get(node);
     if (!isUp || known?.state !== 'active' || known.brokerEpoch !== core.brokerEpoch) continue;
     if ((production.revisions[applied - 1] ?? 0) < core.brokerEpoch) {
-      throw new Violation(`B3.12 broker ${node} serves and has not applied its registration`);
+      throw new Violation(
+        `rule unfence-when-caught-up: broker ${node} serves and has not applied its registration`,
+      );
     }
   }
 }
 
-/** S6, S7: the same offset and epoch mean the same record, with the same records before it. */
+/**
+ * Rules same-epoch-same-prefix and one-value-per-offset: the same offset and epoch mean the same record,
+ * with the same records before it.
+ */
 function checkLogMatching(world: World): void {
   const [first, ...rest] = world.brokers;
   let reference = first;
@@ -139,7 +166,9 @@ function checkLogMatching(world: World): void {
       const b = broker.records[at];
       const isSame = a?.id === b?.id && a?.epoch === b?.epoch;
       if (a?.epoch === b?.epoch && (!isSame || !isSamePrefix)) {
-        throw new Violation(`S6 nodes ${reference.node} and ${broker.node} differ at ${at}`);
+        throw new Violation(
+          `rule same-epoch-same-prefix: nodes ${reference.node} and ${broker.node} differ at ${at}`,
+        );
       }
       isSamePrefix = isSame && isSamePrefix;
     }
@@ -147,7 +176,7 @@ function checkLogMatching(world: World): void {
   }
 }
 
-/** S2: every electable replica has stored all records acknowledged with acks=all. */
+/** Rule isr-has-acked-records: every electable replica has stored all records acknowledged with acks=all. */
 function checkCandidates(world: World): void {
   const { isr, elr, suspects, production } = world.controller;
   for (const broker of world.brokers) {
@@ -158,12 +187,18 @@ function checkCandidates(world: World): void {
     for (const ack of world.ghost.acks) {
       if (ack.acks !== 'all') continue;
       const has = broker.records[ack.at]?.id === ack.id && broker.storedEnd > ack.at;
-      if (!has) throw new Violation(`S2 candidate ${node} lacks ${ack.id}, acked at all`);
+      if (!has)
+        throw new Violation(
+          `rule isr-has-acked-records: candidate ${node} lacks ${ack.id}, acked at all`,
+        );
     }
   }
 }
 
-/** S11: an acknowledged record is on as many disks as its acks level requires, minus lost ones. */
+/**
+ * Rule acked-on-enough-disks: an acknowledged record is on as many disks as its acks level requires, minus
+ * lost ones.
+ */
 function checkNoGlobalLoss(world: World): void {
   const { minInsyncReplicas, semiSyncReplicas } = world.options;
   for (const ack of world.ghost.acks) {
@@ -173,7 +208,9 @@ function checkNoGlobalLoss(world: World): void {
     ).length;
     const required = ack.acks === 'all' ? minInsyncReplicas : semiSyncReplicas;
     if (disks < Math.max(1, required - ack.lostBy.size)) {
-      throw new Violation(`S11 ${ack.id}, acked at ${ack.acks}, is on ${disks} disks`);
+      throw new Violation(
+        `rule acked-on-enough-disks: ${ack.id}, acked at ${ack.acks}, is on ${disks} disks`,
+      );
     }
   }
 }
@@ -227,7 +264,7 @@ function checkReaders(world: World): void {
   }
 }
 
-/** S13: the epoch history matches the records. */
+/** Rule state-matches-log: the epoch history matches the records. */
 function checkHistory({ node, core, records, truncation }: TestBroker): void {
   const { history } = core.log;
   let entries = 0;
@@ -241,57 +278,72 @@ function checkHistory({ node, core, records, truncation }: TestBroker): void {
     last = epoch;
   }
   if (entries === history.length) return;
-  throw new Violation(`S13 the history of ${node} is not that of its records`);
+  throw new Violation(`rule state-matches-log: the history of ${node} is not that of its records`);
 }
 
-/** S8: a leader's high watermark never decreases. */
+/** Rule watermarks-are-ordered: a leader's high watermark never decreases. */
 function checkRising({ node, core: { role, watermark } }: TestBroker): void {
   if (role.kind !== 'leader') return;
   const before = lastWatermarks.get(role) ?? 0;
   if (watermark < before)
-    throw new Violation(`S8 ${node} goes back from ${before} to ${watermark}`);
+    throw new Violation(
+      `rule watermarks-are-ordered: ${node} goes back from ${before} to ${watermark}`,
+    );
   lastWatermarks.set(role, watermark);
 }
 
 /** The last high watermark seen for each leader role. */
 const lastWatermarks = new WeakMap<object, number>();
 
-/** B1.8: the current leader's latest offset is never below an earlier high watermark. */
+/** Rule new-leader-withholds-end: the current leader's latest offset is never below an earlier high watermark. */
 function checkEnd({ controller, ghost }: World, { node, core }: TestBroker): void {
   if (core.role.kind !== 'leader' || core.role.epoch !== controller.leaderEpoch) return;
   const latest = latestOffset(core);
   if (latest !== undefined && latest < ghost.trueWatermark) {
-    throw new Violation(`B1.8 leader ${node} says ${latest}, and ${ghost.trueWatermark} was shown`);
+    throw new Violation(
+      `rule new-leader-withholds-end: leader ${node} says ${latest}, and ${ghost.trueWatermark} was shown`,
+    );
   }
 }
 
-/** S17: reads stay below the high watermark of some leader. */
+/** Rule read-records-stay-readable: reads stay below the high watermark of some leader. */
 function checkServed({ ghost }: World, { node, core }: TestBroker): void {
   const request = { offset: core.log.start, position: undefined, token: undefined };
   const verdict = decideRead(core, request);
   if (verdict.kind !== 'serve' || verdict.upTo <= ghost.trueWatermark) return;
-  throw new Violation(`S17 ${node} serves up to ${verdict.upTo}, above every watermark`);
+  throw new Violation(
+    `rule read-records-stay-readable: ${node} serves up to ${verdict.upTo}, above every watermark`,
+  );
 }
 
-/** S16: a session sees its own write, and gets `position-lost` only if that was truncated. */
+/**
+ * Rule read-records-stay-readable: a session sees its own write, and gets `position-lost` only if that was
+ * truncated.
+ */
 function checkSession({ node, core, records }: TestBroker, { id, at, epoch }: SessionToken): void {
   const token = { epoch: leaderEpoch(epoch), offset: offset(at + 1) };
   const verdict = decideRead(core, { offset: core.log.start, position: undefined, token });
   const held = records[at];
   if (verdict.kind === 'serve' && held?.id !== id) {
-    throw new Violation(`S16 ${node} serves a session without ${id}, which it wrote`);
+    throw new Violation(
+      `rule read-records-stay-readable: ${node} serves a session without ${id}, which it wrote`,
+    );
   }
   if (verdict.kind === 'position-lost' && held?.id === id && held.epoch === epoch) {
-    throw new Violation(`S16 ${node} has record ${id} but reports it as lost`);
+    throw new Violation(
+      `rule read-records-stay-readable: ${node} has record ${id} but reports it as lost`,
+    );
   }
 }
 
-/** B1.6: no acks=all request waits below min ISR. */
+/** Rule reject-below-min-isr: no acks=all request waits below min ISR. */
 function checkWaiting({ node, core }: TestBroker): void {
   if (core.role.kind !== 'leader') return;
   const { committed, waiting } = core.role;
   const minimum = core.metadata?.settings.minInsyncReplicas ?? 1;
   if (committed.isr.length < minimum && waiting.all.length > 0) {
-    throw new Violation(`B1.6 an acks=all request is waiting at ${node} below min ISR`);
+    throw new Violation(
+      `rule reject-below-min-isr: an acks=all request is waiting at ${node} below min ISR`,
+    );
   }
 }

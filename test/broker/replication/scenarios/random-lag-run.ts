@@ -1,7 +1,7 @@
 /**
  * A seeded randomized test of lag tracking. Followers store, stall, disconnect and return, and the
  * leader's process pauses. An independent model of each follower's lag checks which members are
- * removed from the ISR and which are kept (rule B3.6).
+ * removed from the ISR and which are kept (rule measuring-lag).
  */
 import type { Effect } from '../../../../broker/replication/core/effects.ts';
 import type { Input } from '../../../../broker/replication/core/inputs.ts';
@@ -174,7 +174,9 @@ class LagSimulation {
       const behindMs = this.#servedMs - member.caughtUpMs;
       const isRemoved = this.#isr.includes(member.node) && !isr.includes(member.node);
       if (!isRemoved || behindMs > maxLagTimeMs) continue;
-      throw new Violation(`B3.6 ${member.node} is removed after ${behindMs} ms of service behind`);
+      throw new Violation(
+        `rule measuring-lag: ${member.node} is removed after ${behindMs} ms of service behind`,
+      );
     }
     this.#isr = [...isr];
     this.#publish();
@@ -184,7 +186,9 @@ class LagSimulation {
   #checkKept({ node, isOpen, openMs }: Follower): void {
     const behindMs = this.#servedMs - openMs;
     if (isOpen || !this.#isr.includes(node) || behindMs <= maxLagTimeMs + 5 * timerMs) return;
-    throw new Violation(`B3.6 ${node} has had no stream for ${behindMs} ms, and is kept`);
+    throw new Violation(
+      `rule measuring-lag: ${node} has had no stream for ${behindMs} ms, and is kept`,
+    );
   }
 
   #publish(): void {

@@ -205,7 +205,10 @@ export function decide(controller: Controller): ElectionVerdict | undefined {
   return verdict;
 }
 
-/** Compare and set (rules B3.2, B3.3). Broker epoch 0, which only a mutant sends, matches any. */
+/**
+ * Compare and set (rules proposals-need-current-epochs and reject-ineligible-members). Broker epoch 0,
+ * which only a mutant sends, matches any.
+ */
 export function decideProposal(
   controller: Controller,
   from: NodeId,
@@ -483,7 +486,8 @@ class ProductionController {
   #commit(outcome: Outcome<unknown>): void {
     if (outcome.kind === 'rejected' || outcome.records.length === 0) return;
     const next = replay(this.image, revision(this.image.revision + 1), outcome.records);
-    if (next.rejected !== undefined) throw new Violation(`S10 ${next.rejected.reason}`);
+    if (next.rejected !== undefined)
+      throw new Violation(`rule replica-sets-agree: ${next.rejected.reason}`);
     const delta = deltaBetween(this.image, next.image);
     this.image = next.image;
     this.#checker.check(this.image);

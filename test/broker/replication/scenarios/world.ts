@@ -275,7 +275,7 @@ function recoverCore(
     history,
     watermark: offset(0),
     verifiedEpoch: leaderEpoch(disk.verifiedEpoch),
-    // A broker learns that it is suspect from its committed registration (rule B3.10).
+    // A broker learns that it is suspect from its committed registration (rule mark-suspects-first).
     isSuspect:
       controller.production === undefined
         ? disk.hasLostStorage

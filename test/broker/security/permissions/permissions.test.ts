@@ -1,4 +1,7 @@
-/** Sends every operation of both protocols and the web console without, with too few, and with enough rights (S41). */
+/**
+ * Sends every operation of both protocols and the web console without, with too few, and with enough rights
+ * (rule acls-are-enforced).
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { inspect } from 'node:util';

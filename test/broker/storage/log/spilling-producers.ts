@@ -1,4 +1,4 @@
-/** Logs with far more producers than their node has memory for (B6.10). */
+/** Logs with far more producers than their node has memory for (rule memory-changes-no-verdict). */
 import { deepStrictEqual, ok } from 'node:assert';
 import {
   type ProducerBatch,
@@ -61,13 +61,17 @@ export async function runSpillingProducers(seed: number): Promise<void> {
       const sent = drawBatch(random, history);
       await world.time.runUntil(() => log.checkAppend(100) === undefined, 1_000);
       const expected = replay(history).check(sent);
-      deepStrictEqual(log.checkSequence(sent), expected, `B6.10 at step ${step}`);
+      deepStrictEqual(
+        log.checkSequence(sent),
+        expected,
+        `rule memory-changes-no-verdict: at step ${step}`,
+      );
       seen.add(expected.kind === 'reject' ? expected.code : expected.kind);
       if (expected.kind !== 'append') continue;
       ok(log.append([batch(sent)]).kind === 'accepted');
       history.push(sent);
     }
-    ok(world.fatal === undefined, `B6.10 ${String(world.fatal)}`);
+    ok(world.fatal === undefined, `rule memory-changes-no-verdict: ${String(world.fatal)}`);
   }
   for (const verdict of ['append', 'duplicate', 'PRODUCER_FENCED', 'UNKNOWN_PRODUCER'])
     ok(seen.has(verdict), `no verdict was ${verdict}`);

@@ -46,7 +46,8 @@ export function damageStored(run: LogRun): StoredDamage | undefined {
       }
       check(
         log.damage !== undefined,
-        () => `B4.15 lost records are reported: the log ends at ${log.logEndOffset}`,
+        () =>
+          `rule torn-tail-or-corruption: lost records are reported: the log ends at ${log.logEndOffset}`,
       );
       run.count('damage reported');
     },
@@ -76,7 +77,7 @@ export async function readDamaged(run: LogRun, partition: number): Promise<void>
   try {
     const read = await world.run(Promise.resolve(log.read(request)));
     const isSame = Buffer.concat(read.buffers).equals(wanted.bytes);
-    const rule = isMisplaced ? 'B5.8' : 'B5.4';
+    const rule = isMisplaced ? 'rule detect-misplaced-batches' : 'rule verify-every-batch';
     check(isSame, () => `${rule} the corrupt batch at ${wanted.baseOffset} is not served`);
   } catch (error) {
     if (!(error instanceof HighwaterError) || error.code !== 'CORRUPT_LOG') throw error;

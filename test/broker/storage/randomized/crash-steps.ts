@@ -56,7 +56,7 @@ export async function crashAndCheck(
     check(
       report.verdict !== 'damaged' || isCorrupted || !(isOrdered || isAllStored),
       () =>
-        `B4.15 an intact log is not reported as damaged: ${kind} ${mode} ${JSON.stringify(report)}`,
+        `rule torn-tail-or-corruption: an intact log is not reported as damaged: ${kind} ${mode} ${JSON.stringify(report)}`,
     );
   }
   const isKept = (partition: number): boolean =>
@@ -119,7 +119,8 @@ export async function checkBytes(run: LogRun, partition: number): Promise<void> 
   const isSame = read.equals(model.bytesOf(log.logStartOffset, log.logEndOffset));
   check(
     isSame,
-    () => `S24 the bytes from ${log.logStartOffset} to ${log.logEndOffset} are unchanged`,
+    () =>
+      `rule flush-before-send: the bytes from ${log.logStartOffset} to ${log.logEndOffset} are unchanged`,
   );
 }
 

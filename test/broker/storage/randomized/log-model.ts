@@ -160,17 +160,23 @@ export class LogModel {
     const isWhole = end >= this.stored || end === this.truncatingTo;
     check(
       isWhole || !isStoredKept,
-      () => `S24 stored records survive: the log ends at ${end}, stored up to ${this.stored}`,
+      () =>
+        `rule flush-before-send: stored records survive: the log ends at ${end}, stored up to ${this.stored}`,
     );
     check(
       end <= this.end,
-      () => `S24 no records appear: the log ends at ${end}, appended up to ${this.end}`,
+      () =>
+        `rule flush-before-send: no records appear: the log ends at ${end}, appended up to ${this.end}`,
     );
-    check(this.boundary(end) === end, () => `S24 whole batches: ${this.boundary(end)} is ${end}`);
+    check(
+      this.boundary(end) === end,
+      () => `rule flush-before-send: whole batches: ${this.boundary(end)} is ${end}`,
+    );
     if (log.logStartOffset !== this.logStart && log.logStartOffset !== log.logEndOffset) {
       check(
         log.logStartOffset === this.deletingTo,
-        () => `S26 the start is where it was: ${log.logStartOffset} is ${this.deletingTo}`,
+        () =>
+          `rule deletions-were-committed: the start is where it was: ${log.logStartOffset} is ${this.deletingTo}`,
       );
     }
     this.batches = this.batches.filter((batch) => batch.endOffset <= log.logEndOffset);
@@ -192,13 +198,13 @@ export class LogModel {
   checkDerived(log: PartitionLog): void {
     const epochs = log.epochs.map((entry) => entry.epoch as number);
     const isRising = epochs.every((epoch, at) => at === 0 || epoch > (epochs[at - 1] ?? -1));
-    check(isRising, () => `S13 epochs rise: ${epochs.join(' ')}`);
+    check(isRising, () => `rule state-matches-log: epochs rise: ${epochs.join(' ')}`);
     for (const batch of this.batches) {
       if (batch.baseOffset < this.logStart) continue;
       const entry = log.epochs.filter((known) => known.startOffset <= batch.baseOffset).at(-1);
       check(
         entry?.epoch === batch.epoch,
-        () => `S13 epoch history: ${entry?.epoch} is ${batch.epoch}`,
+        () => `rule state-matches-log: epoch history: ${entry?.epoch} is ${batch.epoch}`,
       );
     }
     for (const producerId of producerIds) this.#checkProducer(log, producerId);
@@ -223,7 +229,7 @@ export class LogModel {
       const isRemembered = age < limits.producerBatchesRemembered;
       check(
         isKnown === isRemembered,
-        () => `S13 producers: ${batch.baseOffset} is ${verdict.kind}`,
+        () => `rule state-matches-log: producers: ${batch.baseOffset} is ${verdict.kind}`,
       );
     }
     const last = own.at(-1);
@@ -231,7 +237,8 @@ export class LogModel {
     const verdict = verdictOf(next, 1);
     check(
       verdict === undefined || verdict.kind === 'append',
-      () => `S13 producer ${producerId} continues at sequence ${next}: ${verdict?.kind}`,
+      () =>
+        `rule state-matches-log: producer ${producerId} continues at sequence ${next}: ${verdict?.kind}`,
     );
   }
 }

@@ -77,8 +77,8 @@ async function hungDisk(run: LogRun, partition: number): Promise<void> {
   await world.time.runUntil(() => fault.hitCount > 0, 4 * stalledMs);
   await world.settle(3 * stalledMs);
   if (fault.hitCount > 0) {
-    check(world.stalledMs >= stalledMs, () => 'B5.9 a hung disk is reported');
-    check(world.fatal !== undefined, () => 'B5.9 a hung disk is fatal');
+    check(world.stalledMs >= stalledMs, () => 'rule hung-flush-is-fatal: a hung disk is reported');
+    check(world.fatal !== undefined, () => 'rule hung-flush-is-fatal: a hung disk is fatal');
     run.count('disk hung');
   }
   await crash(run, random.below(2) === 0 ? 'kill' : 'power', fault);
@@ -127,7 +127,7 @@ async function serviceResumes(run: LogRun): Promise<void> {
   for (const [partition, model] of run.models.entries()) {
     const log = world.log(partition);
     for (let tries = 0; log.checkAppend(10_000) !== undefined; tries++) {
-      check(tries < 10, () => `B5.3 service resumes: ${log.checkAppend(10_000)}`);
+      check(tries < 10, () => `rule disk-reserve: service resumes: ${log.checkAppend(10_000)}`);
       await world.settle(1_100);
     }
     run.sequences.reset(model);
@@ -155,7 +155,7 @@ async function reserve(run: LogRun, partition: number): Promise<void> {
     accepted += log.unstoredBytes - before;
     check(
       accepted <= spareBytes + 700,
-      () => `B5.3 the reserve is kept: ${accepted} of ${spareBytes}`,
+      () => `rule disk-reserve: the reserve is kept: ${accepted} of ${spareBytes}`,
     );
   }
   run.count('reserve kept');
@@ -177,7 +177,7 @@ async function retain(run: LogRun, partition: number): Promise<void> {
   if (log.logStartOffset === model.logStart) return;
   check(
     log.logStartOffset <= model.highWatermark,
-    () => `B2.11 retention stays below the watermark: ${log.logStartOffset}`,
+    () => `rule retention-and-resets: retention stays below the watermark: ${log.logStartOffset}`,
   );
   model.logStart = log.logStartOffset;
   run.count('retained');

@@ -24,7 +24,7 @@ export function runRandomizedProducer(seed: number, options: { readonly steps: n
     const inFlight = harness.requests.length + harness.responses.length;
     if (inFlight > limits.maxProducerInFlight) {
       throw new Violation(
-        `B6.5 ${inFlight} batches are in flight, more than the broker can deduplicate`,
+        `rule five-batches-in-flight: ${inFlight} batches are in flight, more than the broker can deduplicate`,
       );
     }
   }
@@ -52,18 +52,24 @@ function check({ log: { values }, outcomes, queue }: QueueHarness, losesData: bo
   const seen = new Set<number>();
   let last = -1;
   for (const value of values) {
-    if (seen.has(value)) throw new Violation(`S18 record ${value} is in the log twice`);
-    if (value < last) throw new Violation(`S18 record ${value} comes after ${last}`);
+    if (seen.has(value))
+      throw new Violation(`rule one-record-per-sequence: record ${value} is in the log twice`);
+    if (value < last)
+      throw new Violation(`rule one-record-per-sequence: record ${value} comes after ${last}`);
     seen.add(value);
     last = value;
   }
   for (const [value, outcome] of outcomes) {
     if (outcome === 'not-written' && seen.has(value)) {
-      throw new Violation(`S15 record ${value} was reported as not written, but is in the log`);
+      throw new Violation(
+        `rule rejected-writes-are-invisible: record ${value} was reported as not written, but is in the log`,
+      );
     }
     if (outcome === 'written' && !seen.has(value) && !losesData) {
-      throw new Violation(`S14 record ${value} was acknowledged, but is not in the log`);
+      throw new Violation(
+        `rule acks-are-accurate: record ${value} was acknowledged, but is not in the log`,
+      );
     }
   }
-  if (!queue.isEmpty) throw new Violation('L3 a send never completed');
+  if (!queue.isEmpty) throw new Violation('rule sends-get-responses: a send never completed');
 }

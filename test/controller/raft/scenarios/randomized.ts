@@ -1,7 +1,8 @@
 /**
  * A seeded randomized test of the Raft core: elections, delayed and lost messages, crashes, slow
  * flushes, proposals and voter changes. It is far cheaper than the full simulator, so it reaches
- * states that need a long chain of unlikely events (Raft paper figure 8, rules B4.4 and B4.7).
+ * states that need a long chain of unlikely events (Raft paper figure 8, rules commit-only-current-term and
+ * one-voter-change-at-a-time).
  */
 import { nodeIdOf } from '../../../../controller/raft/core/voter.ts';
 import { CoreCluster, diskWith, voterOf } from './core-cluster.ts';

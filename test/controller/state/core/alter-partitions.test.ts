@@ -266,7 +266,7 @@ describe('AlterPartitions: the semi-sync set (replicas that an election must con
 });
 
 describe('controller handling a leader that offers to step down', () => {
-  /** Leader 1 shrinks the ISR and yields to `successor` (rule B3.20). */
+  /** Leader 1 shrinks the ISR and yields to `successor` (rule isolated-leader-yields). */
   function yieldTo(successor: number, kept = [1], world = fourBrokers()): DecisionWorld {
     world.propose(world.proposal('orders', kept, { offeredTo: nodeId(successor) }));
     return world;

@@ -57,7 +57,10 @@ export async function failingDisk(context: FaultContext): Promise<void> {
 
 export const flushVariants = ['failed sync', 'failed commit'];
 
-/** Fails the flushes of logs, or the commits of the stores, until the node exits, as it must (rule B5.2). */
+/**
+ * Fails the flushes of logs, or the commits of the stores, until the node exits, as it must
+ * (rule failed-flush-is-fatal).
+ */
 export async function failingFlush(context: FaultContext): Promise<void> {
   const { cluster, stats } = context;
   const node = cluster.node(context.node);

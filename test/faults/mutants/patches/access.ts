@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const accessMutants: readonly Mutant[] = [
   {
     name: 'access/keep-revoked-streams',
-    rule: 'S41',
+    rule: 'acls-are-enforced',
     breaks: 'A stream stays open after its client has lost a right.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const accessMutants: readonly Mutant[] = [
   },
   {
     name: 'access/ignore-denials',
-    rule: 'S41',
+    rule: 'acls-are-enforced',
     breaks: 'An allowance overrides a denial.',
     patches: [
       {
@@ -28,7 +28,7 @@ export const accessMutants: readonly Mutant[] = [
   },
   {
     name: 'access/unfiltered-metadata',
-    rule: 'S41',
+    rule: 'acls-are-enforced',
     breaks: 'The metadata lists topics that the client may not describe.',
     patches: [
       {
@@ -40,7 +40,7 @@ export const accessMutants: readonly Mutant[] = [
   },
   {
     name: 'access/route-outlives-rights',
-    rule: 'S70',
+    rule: 'dead-letters-need-permission',
     breaks: 'Dead letters are still written after the owner of their route was denied.',
     patches: [
       {
@@ -52,7 +52,7 @@ export const accessMutants: readonly Mutant[] = [
   },
   {
     name: 'access/shared-request-ids',
-    rule: 'S71',
+    rule: 'request-ids-are-private',
     breaks: "One principal's request is taken for a retry of another's.",
     patches: [
       {
@@ -64,7 +64,7 @@ export const accessMutants: readonly Mutant[] = [
   },
   {
     name: 'access/refuse-newest-connection',
-    rule: 'S72',
+    rule: 'connections-are-shared-fairly',
     breaks: 'Connections that never sign in keep their slots, and new ones are closed.',
     patches: [
       {
@@ -76,7 +76,7 @@ export const accessMutants: readonly Mutant[] = [
   },
   {
     name: 'access/keep-all-connections',
-    rule: 'S72',
+    rule: 'connections-are-shared-fairly',
     breaks: 'The principal that fills a listener first keeps it.',
     patches: [
       {
@@ -88,7 +88,7 @@ export const accessMutants: readonly Mutant[] = [
   },
   {
     name: 'access/one-anonymous-party',
-    rule: 'S72',
+    rule: 'connections-are-shared-fairly',
     breaks: 'Without authentication, the address that fills a listener first keeps it.',
     patches: [
       {

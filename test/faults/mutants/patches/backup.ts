@@ -14,7 +14,7 @@ const takeover = 'broker/backup/takeover.ts';
 export const backupMutants: readonly Mutant[] = [
   {
     name: 'backup/ends-before-offsets',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A point reads the ends of the logs before it copies the offsets.',
     patches: [
       {
@@ -32,7 +32,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/end-at-high-watermark',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A point ends at the high watermark, below acknowledged outputs.',
     patches: [
       {
@@ -44,7 +44,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/publish-before-upload',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A point is published while its records wait for their upload.',
     patches: [
       {
@@ -56,7 +56,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/publish-despite-failure',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A point is published although a coordinator or a partition could not be copied.',
     patches: [
       {
@@ -68,13 +68,13 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/partial-point-advances-groups',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A partial point has progress whose outputs may be in its gaps.',
     patches: [{ file: contents, find: 'shards: previous.root.shards,', replace: 'shards,' }],
   },
   {
     name: 'backup/partial-point-advances-schedules',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A partial point has the newest positions of schedules.',
     patches: [
       {
@@ -86,7 +86,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/partial-point-drops-inputs',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A partial point leaves out the inputs that were deleted since the last complete one.',
     patches: [
       {
@@ -99,7 +99,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/progress-topics-last',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A point copies the positions of schedules after it has read the ends of the logs.',
     patches: [
       {
@@ -112,7 +112,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/restore-later-progress',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A restore includes the positions of schedules that were uploaded after its point.',
     patches: [
       {
@@ -124,7 +124,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/keep-stale-metadata',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A restored offset keeps metadata that describes records which are gone.',
     patches: [
       {
@@ -136,7 +136,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/expire-complete-point',
-    rule: 'S87',
+    rule: 'keep-what-points-need',
     breaks: 'The newest complete point expires while later ones are partial.',
     patches: [
       {
@@ -148,13 +148,13 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/hide-gaps',
-    rule: 'S91',
+    rule: 'restore-from-one-point',
     breaks: 'A restore reports success although its progress may skip work in a gap.',
     patches: [{ file: restore, find: '+ this.omissions.length', replace: '' }],
   },
   {
     name: 'backup/hide-missing-positions',
-    rule: 'S91',
+    rule: 'restore-from-one-point',
     breaks: 'A restore reports success although it has none of the positions of schedules.',
     patches: [
       { file: 'broker/backup/restore-source.ts', find: 'lacking.length === 0', replace: 'true' },
@@ -162,7 +162,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/ignore-divergence',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A restored offset stays beyond the end of its leader epoch.',
     patches: [
       {
@@ -174,7 +174,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/forget-queue-progress',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A restored queue starts where its settings say.',
     patches: [
       {
@@ -186,7 +186,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/forget-unfinished-jobs',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A restored queue counts every job below its scan offset as finished.',
     patches: [
       {
@@ -198,7 +198,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/keep-later-deletions',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A takeover hides inputs that were deleted after the point.',
     patches: [
       {
@@ -210,13 +210,13 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/append-across-histories',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'The copy of a compacted log is continued after an unclean election.',
     patches: [{ file: policy, find: 'copy.uncleanEpoch === log.uncleanEpoch &&', replace: '' }],
   },
   {
     name: 'backup/miss-tombstone',
-    rule: 'S86',
+    rule: 'restore-skips-no-work',
     breaks: 'A copy is continued although a tombstone may have come and gone.',
     patches: [
       {
@@ -228,13 +228,13 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/remove-named-page',
-    rule: 'S87',
+    rule: 'keep-what-points-need',
     breaks: 'A page is removed although the horizon names it.',
     patches: [{ file: points, find: '&& !this.#pages.has(name)', replace: '' }],
   },
   {
     name: 'backup/remove-held-copy',
-    rule: 'S87',
+    rule: 'keep-what-points-need',
     breaks: 'A copy is removed although a held point names it.',
     patches: [
       {
@@ -246,7 +246,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/release-deleted-records',
-    rule: 'S87',
+    rule: 'keep-what-points-need',
     breaks: 'Deleted records leave the bucket although a point has them.',
     patches: [
       {
@@ -258,19 +258,19 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/remove-young-archive',
-    rule: 'S87',
+    rule: 'keep-what-points-need',
     breaks: 'A deleted topic is removed because it is too young for the horizon to name it.',
     patches: [{ file: points, find: 'manifest.revision < root.revision &&', replace: '' }],
   },
   {
     name: 'backup/expire-held-point',
-    rule: 'S87',
+    rule: 'keep-what-points-need',
     breaks: 'A held point expires.',
     patches: [{ file: catalog, find: '|| holdReason !== undefined', replace: '' }],
   },
   {
     name: 'backup/keep-erased-records',
-    rule: 'L15',
+    rule: 'erased-records-leave-bucket',
     breaks: 'The copy of a compacted log is never renewed for its age.',
     patches: [
       { file: policy, find: 'nowMs - copy.beganAtMs >= log.backupRetentionMs', replace: 'false' },
@@ -278,7 +278,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/takeover-without-fence',
-    rule: 'S88',
+    rule: 'former-owner-changes-nothing',
     breaks: "A takeover leaves the manifests to the former owner's leaders.",
     patches: [
       {
@@ -290,13 +290,13 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/ignore-owner',
-    rule: 'S88',
+    rule: 'former-owner-changes-nothing',
     breaks: 'A cluster uses a bucket that belongs to another.',
     patches: [{ file: catalog, find: 'if (owner === cluster) return;', replace: 'return;' }],
   },
   {
     name: 'backup/keep-lock-epoch',
-    rule: 'S89',
+    rule: 'restored-tokens-are-higher',
     breaks: 'A restore does not raise the epoch of lock tokens.',
     patches: [
       {
@@ -308,7 +308,7 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/reuse-lock-epoch',
-    rule: 'S89',
+    rule: 'restored-tokens-are-higher',
     breaks: 'Two restores from one point get the same lock epoch.',
     patches: [
       {
@@ -320,19 +320,19 @@ export const backupMutants: readonly Mutant[] = [
   },
   {
     name: 'backup/no-hold-after-loss',
-    rule: 'S90',
+    rule: 'hold-point-before-loss',
     breaks: 'The point before an unclean election is not held.',
     patches: [{ file: points, find: 'epoch !== (epochs.get(key) ?? epoch)', replace: 'false' }],
   },
   {
     name: 'backup/succeed-despite-loss',
-    rule: 'S91',
+    rule: 'restore-from-one-point',
     breaks: 'A restore opens its topics although offsets are missing.',
     patches: [{ file: restore, find: 'await this.#checkLosses(false);', replace: '' }],
   },
   {
     name: 'backup/resume-from-newer-point',
-    rule: 'S91',
+    rule: 'restore-from-one-point',
     breaks: 'A resumed restore chooses its point anew.',
     patches: [
       {

@@ -6,7 +6,7 @@ const core = 'broker/replication/core/batch-repair.ts';
 function mutant(name: string, breaks: string, file: string, find: string, replace: string): Mutant {
   return {
     name: `batch-repair/${name}`,
-    rule: 'B5.13',
+    rule: 'repair-from-any-replica',
     breaks,
     patches: [{ file, find, replace }],
   };
@@ -49,7 +49,7 @@ export const batchRepairMutants: readonly Mutant[] = [
       'return hasDroppedTombstones(header) ||',
       'return',
     ),
-    rule: 'B5.14',
+    rule: 'deleted-keys-stay-deleted',
   },
   {
     ...mutant(
@@ -59,7 +59,7 @@ export const batchRepairMutants: readonly Mutant[] = [
       'file.bytes > (bytes ?? Infinity)',
       'false',
     ),
-    rule: 'B5.14',
+    rule: 'deleted-keys-stay-deleted',
   },
   {
     ...mutant(
@@ -69,7 +69,7 @@ export const batchRepairMutants: readonly Mutant[] = [
       ' ?? this.#store.get(sizeTable, row)',
       '',
     ),
-    rule: 'B5.14',
+    rule: 'deleted-keys-stay-deleted',
   },
   mutant(
     'trust-overlapping-block',
@@ -86,7 +86,7 @@ export const batchRepairMutants: readonly Mutant[] = [
       'state.isSuspect && state.verifiedEpoch === 0',
       'false',
     ),
-    rule: 'B2.11',
+    rule: 'retention-and-resets',
   },
   mutant(
     'replay-past-missing-segment',

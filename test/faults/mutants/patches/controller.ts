@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const controllerMutants: readonly Mutant[] = [
   {
     name: 'controller/reuse-leader-epoch',
-    rule: 'B3.1',
+    rule: 'only-controller-elects',
     breaks: 'An election runs under the old leader epoch.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/reuse-partition-epoch',
-    rule: 'B3.1',
+    rule: 'only-controller-elects',
     breaks: 'A partition change keeps the old partition epoch.',
     patches: [
       {
@@ -28,7 +28,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/accept-stale-proposal',
-    rule: 'B3.2',
+    rule: 'proposals-need-current-epochs',
     breaks: 'An ISR proposal with a stale leader or partition epoch is accepted.',
     patches: [
       {
@@ -45,7 +45,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/accept-stale-broker-epoch',
-    rule: 'B3.2',
+    rule: 'proposals-need-current-epochs',
     breaks: 'A request from an earlier incarnation of a broker is accepted.',
     patches: [
       {
@@ -57,7 +57,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/admit-restarted-broker',
-    rule: 'B3.3',
+    rule: 'reject-ineligible-members',
     breaks: 'A broker joins the ISR although it restarted after the leader checked it.',
     patches: [
       {
@@ -69,7 +69,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/admit-fenced-broker',
-    rule: 'B3.3',
+    rule: 'reject-ineligible-members',
     breaks: 'A broker joins the ISR while it is fenced or shutting down.',
     patches: [
       {
@@ -81,7 +81,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/never-fill-elr',
-    rule: 'B3.7',
+    rule: 'elr-below-min-isr',
     breaks: 'A replica that leaves the ISR below min ISR does not enter the ELR.',
     patches: [
       {
@@ -93,7 +93,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/default-min-isr-skips-partitions',
-    rule: 'B3.19',
+    rule: 'min-isr-changes',
     breaks: 'A new default min ISR leaves the epochs and ELRs of the partitions as they are.',
     patches: [
       {
@@ -105,7 +105,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/never-clear-elr',
-    rule: 'B3.7',
+    rule: 'elr-below-min-isr',
     breaks: 'The ELR is kept after the ISR has reached min ISR again.',
     patches: [
       {
@@ -117,7 +117,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/overlap-isr-and-elr',
-    rule: 'B3.7',
+    rule: 'elr-below-min-isr',
     breaks: 'A replica that joins the ISR stays in the ELR.',
     patches: [
       {
@@ -129,7 +129,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/keep-fenced-leader-in-isr',
-    rule: 'B3.8',
+    rule: 'leave-isr-before-fencing',
     breaks: 'A fenced leader stays in the ISR.',
     patches: [
       {
@@ -141,7 +141,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/ignore-lost-storage',
-    rule: 'B3.10',
+    rule: 'mark-suspects-first',
     breaks: 'A broker registers with lost storage, and its replicas do not become suspect.',
     patches: [
       {
@@ -153,7 +153,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/trust-unclean-restart',
-    rule: '6.6',
+    rule: 'replica-eligibility',
     breaks: 'A replica is fully trusted after an unclean shutdown.',
     patches: [
       {
@@ -165,7 +165,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/forget-last-known-elr',
-    rule: 'B3.11',
+    rule: 'wait-for-former-members',
     breaks: 'A suspect ISR or ELR member does not enter the last known ELR.',
     patches: [
       {
@@ -177,7 +177,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/unfence-before-catch-up',
-    rule: 'B3.12',
+    rule: 'unfence-when-caught-up',
     breaks: 'A broker is unfenced before it has applied its own registration.',
     patches: [
       {
@@ -189,7 +189,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/remove-replicas-early',
-    rule: 'B3.16',
+    rule: 'add-before-removing',
     breaks: 'A reassignment removes replicas before the new ones are in the ISR.',
     patches: [
       {
@@ -201,7 +201,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/reassign-below-min-isr',
-    rule: 'B3.16',
+    rule: 'add-before-removing',
     breaks: 'A reassignment shrinks the ISR below min ISR.',
     patches: [
       {
@@ -213,7 +213,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/remove-leader-without-transfer',
-    rule: 'B3.16',
+    rule: 'add-before-removing',
     breaks: 'A reassignment removes the leader without a leadership transfer.',
     patches: [
       {
@@ -225,7 +225,7 @@ export const controllerMutants: readonly Mutant[] = [
   },
   {
     name: 'controller/remove-semi-sync-member',
-    rule: 'B3.16',
+    rule: 'add-before-removing',
     breaks: 'A reassignment removes a replica that is still in the semi-sync set.',
     patches: [
       {

@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const degradationMutants: readonly Mutant[] = [
   {
     name: 'degradation/degrade-at-once',
-    rule: 'B3.21',
+    rule: 'degrade-on-lasting-evidence',
     breaks: 'One slow flush degrades a broker.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/ignore-slow-peers',
-    rule: 'B3.21',
+    rule: 'degrade-on-lasting-evidence',
     breaks: 'A broker is degraded although every disk is slow.',
     patches: [
       {
@@ -28,7 +28,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/ignore-full-peers',
-    rule: 'B3.21',
+    rule: 'degrade-on-lasting-evidence',
     breaks: 'A broker is degraded although every disk is full.',
     patches: [
       {
@@ -40,7 +40,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/ignore-flapping-peers',
-    rule: 'B3.21',
+    rule: 'degrade-on-lasting-evidence',
     breaks: 'A broker is blamed for leases that most brokers lose.',
     patches: [
       {
@@ -52,7 +52,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/count-shards',
-    rule: 'B3.21',
+    rule: 'degrade-on-lasting-evidence',
     breaks: 'The shards of one slow machine pass for a majority.',
     patches: [
       {
@@ -64,7 +64,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/sideline-below-min-isr',
-    rule: 'B3.22',
+    rule: 'sideline-degraded-replicas',
     breaks: 'A degraded replica leaves an ISR that needs it for min ISR or k.',
     patches: [
       {
@@ -76,7 +76,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/sideline-to-one-copy',
-    rule: 'B3.22',
+    rule: 'sideline-degraded-replicas',
     breaks: 'A degraded replica leaves a single copy behind.',
     patches: [
       {
@@ -88,7 +88,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/sideline-on-stale-isr',
-    rule: 'B3.22',
+    rule: 'sideline-degraded-replicas',
     breaks: 'A leader counts copies that have already left the ISR.',
     patches: [
       {
@@ -100,7 +100,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/count-disconnected-copy',
-    rule: 'B3.22',
+    rule: 'sideline-degraded-replicas',
     breaks: 'A leader relies on a follower that has no stream.',
     patches: [
       {
@@ -112,7 +112,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/rejoin-while-sidelined',
-    rule: 'B3.22',
+    rule: 'sideline-degraded-replicas',
     breaks: 'A degraded replica leaves and rejoins the ISR forever.',
     patches: [
       {
@@ -124,7 +124,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/count-stopping-copy',
-    rule: 'B3.23',
+    rule: 'keep-needed-replicas',
     breaks: 'A degraded replica stays out while another broker stops.',
     patches: [
       { file: 'proto/metadata/eligibility.ts', find: 'isServing(image, other)', replace: 'true' },
@@ -132,7 +132,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/stop-before-rejoin',
-    rule: 'B3.23',
+    rule: 'keep-needed-replicas',
     breaks: 'A controlled shutdown takes a partition below min ISR.',
     patches: [
       {
@@ -144,7 +144,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/transfer-to-degraded',
-    rule: 'B3.24',
+    rule: 'lead-from-healthy-brokers',
     breaks: 'Degraded brokers pass leadership back and forth.',
     patches: [
       {
@@ -156,7 +156,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/prefer-degraded-leader',
-    rule: 'B3.24',
+    rule: 'lead-from-healthy-brokers',
     breaks: 'Leader balancing returns leadership to a degraded broker.',
     patches: [
       {
@@ -168,7 +168,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/skip-probation',
-    rule: 'B3.25',
+    rule: 'restore-after-probation',
     breaks: 'A broker is restored as soon as its symptom has gone.',
     patches: [
       {
@@ -180,7 +180,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/fixed-probation',
-    rule: 'B3.25',
+    rule: 'restore-after-probation',
     breaks: 'Probation does not grow with relapses.',
     patches: [
       {
@@ -192,7 +192,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/recover-unmeasured',
-    rule: 'B3.25',
+    rule: 'restore-after-probation',
     breaks: 'An idle disk counts as fast.',
     patches: [
       {
@@ -204,7 +204,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/short-join-window',
-    rule: 'B3.23',
+    rule: 'keep-needed-replicas',
     breaks: 'A slow replica that is needed never catches up with the high watermark.',
     patches: [
       {
@@ -216,7 +216,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/no-wait-for-slow-voter',
-    rule: 'B3.26',
+    rule: 'slow-controller-hands-over',
     breaks: 'A majority that needs a slow voter cannot keep a leader.',
     patches: [
       {
@@ -228,7 +228,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/slow-controller-stays',
-    rule: 'B3.26',
+    rule: 'slow-controller-hands-over',
     breaks: 'The active controller keeps its role although its disk is slow.',
     patches: [
       {
@@ -240,7 +240,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/full-follower-stays-closed',
-    rule: 'B3.27',
+    rule: 'full-disk-still-deletes',
     breaks: 'A follower that a full disk has stopped never hears of deletions.',
     patches: [
       {
@@ -252,7 +252,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/append-before-deleting',
-    rule: 'B3.27',
+    rule: 'full-disk-still-deletes',
     breaks: 'A full follower stops at its first append, before it applies a deletion.',
     patches: [
       {
@@ -264,7 +264,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/stale-leaderless-replica',
-    rule: 'B3.28',
+    rule: 'announce-returning-brokers',
     breaks: 'A failed replica keeps waiting for a broker that has returned.',
     patches: [
       {
@@ -276,7 +276,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/forget-stalls',
-    rule: 'B3.21',
+    rule: 'degrade-on-lasting-evidence',
     breaks: 'A disk that stalls for half of the time is never degraded.',
     patches: [
       {
@@ -288,7 +288,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/ignore-stalling-peers',
-    rule: 'B3.21',
+    rule: 'degrade-on-lasting-evidence',
     breaks: 'Busy disks that take turns at stalling are all degraded.',
     patches: [
       {
@@ -300,7 +300,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/probation-between-stalls',
-    rule: 'B3.25',
+    rule: 'restore-after-probation',
     breaks: 'A pause between two stalls starts a probation.',
     patches: [
       {
@@ -312,7 +312,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/crash-ends-degradation',
-    rule: 'B3.21',
+    rule: 'degrade-on-lasting-evidence',
     breaks: 'A crash ends the degradation of a broker that keeps crashing.',
     patches: [
       {
@@ -324,7 +324,7 @@ export const degradationMutants: readonly Mutant[] = [
   },
   {
     name: 'degradation/shutdown-is-crash',
-    rule: 'B3.21',
+    rule: 'degrade-on-lasting-evidence',
     breaks: 'A few planned restarts degrade a broker.',
     patches: [
       {

@@ -6,7 +6,7 @@ const pool = 'broker/storage/segment/handle-pool.ts';
 export const descriptorMutants: readonly Mutant[] = [
   {
     name: 'descriptors/exceed-budget',
-    rule: 'B5.15',
+    rule: 'descriptor-budget',
     breaks: 'A file is opened however many are open.',
     patches: [
       {
@@ -18,7 +18,7 @@ export const descriptorMutants: readonly Mutant[] = [
   },
   {
     name: 'descriptors/close-unflushed-file',
-    rule: 'B5.15',
+    rule: 'descriptor-budget',
     breaks: 'A file is closed to make room without being flushed.',
     patches: [
       {
@@ -30,19 +30,19 @@ export const descriptorMutants: readonly Mutant[] = [
   },
   {
     name: 'descriptors/ignore-failed-flush',
-    rule: 'B5.15',
+    rule: 'descriptor-budget',
     breaks: 'The node carries on after the flush before closing a file has failed.',
     patches: [{ file: pool, find: 'this.#budget?.onFatal(', replace: 'void (' }],
   },
   {
     name: 'descriptors/keep-written-files',
-    rule: 'B5.15',
+    rule: 'descriptor-budget',
     breaks: 'No file is taken back from a writer, so the other logs wait for its checkpoint.',
     patches: [{ file: pool, find: 'this.#offered.set(writer, pooled);', replace: '' }],
   },
   {
     name: 'descriptors/fail-without-descriptor',
-    rule: 'B5.15',
+    rule: 'descriptor-budget',
     breaks: 'EMFILE fails the operation, which stops the node.',
     patches: [
       {
@@ -54,7 +54,7 @@ export const descriptorMutants: readonly Mutant[] = [
   },
   {
     name: 'descriptors/shortage-is-hung-disk',
-    rule: 'B5.15',
+    rule: 'descriptor-budget',
     breaks: 'A long wait for a descriptor stops the node, as a hung disk does.',
     patches: [
       {

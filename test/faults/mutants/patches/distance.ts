@@ -6,7 +6,7 @@ const sessions = 'controller/state/core/brokers/sessions.ts';
 export const distanceMutants: readonly Mutant[] = [
   {
     name: 'distance/fixed-reconnect-grace',
-    rule: '6.8',
+    rule: 'failure-detection',
     breaks: 'A distant broker gets no more time to reconnect than a near one.',
     patches: [
       {
@@ -18,25 +18,25 @@ export const distanceMutants: readonly Mutant[] = [
   },
   {
     name: 'distance/one-attempt-to-reconnect',
-    rule: '6.8',
+    rule: 'failure-detection',
     breaks: 'A broker whose reconnection is reset too gets no time for another.',
     patches: [{ file: sessions, find: 'clockMs + reconnectMs(roundTripMs)', replace: '0' }],
   },
   {
     name: 'distance/wait-despite-refusal',
-    rule: '6.8',
+    rule: 'failure-detection',
     breaks: 'A broker that refuses connections gets time to reconnect.',
     patches: [{ file: sessions, find: 'contact.isRefused = true', replace: 'void 0' }],
   },
   {
     name: 'distance/wait-out-session-after-close',
-    rule: '6.8',
+    rule: 'failure-detection',
     breaks: 'A dead broker behind a proxy keeps its whole session.',
     patches: [{ file: sessions, find: 'sessions.reconnectGraceMs +', replace: 'Infinity +' }],
   },
   {
     name: 'distance/step-down-during-reconnect',
-    rule: 'B4.6',
+    rule: 'step-down-without-majority',
     breaks: 'The quorum leader steps down while its connections are being replaced.',
     patches: [
       { file: 'controller/raft/core/leader.ts', find: '+ reconnectSlackMs(ctx)', replace: '' },
@@ -44,7 +44,7 @@ export const distanceMutants: readonly Mutant[] = [
   },
   {
     name: 'distance/campaign-during-reconnect',
-    rule: 'B4.6',
+    rule: 'step-down-without-majority',
     breaks: 'A voter campaigns while its connection to the leader is being replaced.',
     patches: [
       {
@@ -56,7 +56,7 @@ export const distanceMutants: readonly Mutant[] = [
   },
   {
     name: 'distance/elect-nearest-replica',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'An election does not wait for the report of a distant replica.',
     patches: [
       {
@@ -68,7 +68,7 @@ export const distanceMutants: readonly Mutant[] = [
   },
   {
     name: 'distance/fixed-member-grace',
-    rule: '6.11',
+    rule: 'consumer-groups',
     breaks: 'A distant consumer gets no more time to reconnect than a near one.',
     patches: [
       {
@@ -80,7 +80,7 @@ export const distanceMutants: readonly Mutant[] = [
   },
   {
     name: 'distance/heartbeats-behind-records',
-    rule: '6.8',
+    rule: 'failure-detection',
     breaks: 'Heartbeats and Raft share a connection with replication.',
     patches: [
       {

@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const electionMutants: readonly Mutant[] = [
   {
     name: 'election/skip-isr-reports',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'An election is decided without a report from the ISR or ELR.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'election/skip-semi-sync-reports',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'An election is decided without enough reports from the semi-sync set.',
     patches: [
       {
@@ -28,7 +28,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'election/trust-unconfirmed-elr',
-    rule: '6.6',
+    rule: 'replica-eligibility',
     breaks: 'A single unconfirmed ELR member decides an election.',
     patches: [
       {
@@ -40,7 +40,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'election/trust-unconfirmed-semi-sync',
-    rule: '6.6',
+    rule: 'replica-eligibility',
     breaks: 'An unconfirmed semi-sync member is assumed to hold its records.',
     patches: [
       {
@@ -52,7 +52,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'election/elect-longest-log',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'The longest log wins, whatever its verified epoch.',
     patches: [
       {
@@ -64,7 +64,7 @@ export const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'election/elect-any-isr-member',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'The first ISR member wins, even if another replica has more records.',
     patches: [
       {

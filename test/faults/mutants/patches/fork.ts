@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const forkMutants: readonly Mutant[] = [
   {
     name: 'fork/vote-after-rollback',
-    rule: 'B4.22',
+    rule: 'detect-rolled-back-voters',
     breaks: 'A voter that is known to have had a longer log still votes.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const forkMutants: readonly Mutant[] = [
   },
   {
     name: 'fork/forget-commit-index',
-    rule: 'B4.21',
+    rule: 'halt-on-forks',
     breaks: 'A restarted voter lets a leader replace its committed entries.',
     patches: [
       {
@@ -28,7 +28,7 @@ export const forkMutants: readonly Mutant[] = [
   },
   {
     name: 'fork/ignore-broker-history',
-    rule: 'B4.21',
+    rule: 'halt-on-forks',
     breaks: 'A broker forgets its history when it restarts.',
     patches: [
       {
@@ -40,7 +40,7 @@ export const forkMutants: readonly Mutant[] = [
   },
   {
     name: 'fork/ignore-voter-history',
-    rule: 'B4.21',
+    rule: 'halt-on-forks',
     breaks: 'A voter installs a snapshot of another history.',
     patches: [
       {
@@ -57,7 +57,7 @@ export const forkMutants: readonly Mutant[] = [
   },
   {
     name: 'fork/forget-fork',
-    rule: 'B4.21',
+    rule: 'halt-on-forks',
     breaks: 'A restart ends the halt.',
     patches: [
       {
@@ -69,7 +69,7 @@ export const forkMutants: readonly Mutant[] = [
   },
   {
     name: 'fork/adopt-history-at-shutdown',
-    rule: 'B4.21',
+    rule: 'halt-on-forks',
     breaks: 'A broker stores the chosen history before all its abandoned logs are in quarantine.',
     patches: [
       {
@@ -81,7 +81,7 @@ export const forkMutants: readonly Mutant[] = [
   },
   {
     name: 'fork/keep-abandoned-logs',
-    rule: 'B4.21',
+    rule: 'halt-on-forks',
     breaks: 'Logs of the history that was given up take part in elections and replication.',
     patches: [
       {

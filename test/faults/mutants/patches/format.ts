@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const formatMutants: readonly Mutant[] = [
   {
     name: 'feature-levels/run-at-retired-level',
-    rule: 'B4.24',
+    rule: 'refuse-old-feature-levels',
     breaks: 'A controller manages a cluster whose feature level this version no longer supports.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const formatMutants: readonly Mutant[] = [
   },
   {
     name: 'feature-levels/open-logs-before-level-is-known',
-    rule: 'B4.24',
+    rule: 'refuse-old-feature-levels',
     breaks:
       'A broker recovers logs that were written at a retired level before it knows the current one.',
     patches: [
@@ -29,7 +29,7 @@ export const formatMutants: readonly Mutant[] = [
   },
   {
     name: 'format/store-unreadable',
-    rule: 'S63',
+    rule: 'store-only-what-decodes',
     breaks: 'A message is stored although its decoder refuses it.',
     patches: [
       {
@@ -41,7 +41,7 @@ export const formatMutants: readonly Mutant[] = [
   },
   {
     name: 'format/skip-unreadable',
-    rule: 'S64',
+    rule: 'unreadable-state-is-not-served',
     breaks: 'A coordinator serves without a record that it cannot read.',
     patches: [
       {
@@ -53,7 +53,7 @@ export const formatMutants: readonly Mutant[] = [
   },
   {
     name: 'format/finish-lost-block',
-    rule: 'S65',
+    rule: 'coordinator-repair-finishes-no-job',
     breaks:
       "A repair drops a queue's block but keeps its position, so the block's jobs count as finished.",
     patches: [

@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const groupMutants: readonly Mutant[] = [
   {
     name: 'group/accept-stale-commit',
-    rule: 'B6.7',
+    rule: 'commits-are-fenced',
     breaks: 'A member commits an offset for a partition that it no longer owns.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const groupMutants: readonly Mutant[] = [
   },
   {
     name: 'group/accept-non-member-commit',
-    rule: 'B6.7',
+    rule: 'commits-are-fenced',
     breaks: 'A non-member commits offsets for a group that has members.',
     patches: [
       {
@@ -28,7 +28,7 @@ export const groupMutants: readonly Mutant[] = [
   },
   {
     name: 'group/accept-evicted-transaction',
-    rule: 'B6.7',
+    rule: 'commits-are-fenced',
     breaks: 'An evicted member commits offsets in a transaction by leaving out its member ID.',
     patches: [
       {
@@ -40,7 +40,7 @@ export const groupMutants: readonly Mutant[] = [
   },
   {
     name: 'group/assign-before-release',
-    rule: '6.11',
+    rule: 'consumer-groups',
     breaks: 'A partition is assigned before its previous owner has released it.',
     patches: [
       {
@@ -52,7 +52,7 @@ export const groupMutants: readonly Mutant[] = [
   },
   {
     name: 'group/accept-stale-release',
-    rule: '6.11',
+    rule: 'consumer-groups',
     breaks: 'A report from an earlier generation releases a partition assigned since.',
     patches: [
       {

@@ -7,13 +7,13 @@ const migration = 'broker/coordinator/group/core/migration.ts';
 export const kafkaGroupMutants: readonly Mutant[] = [
   {
     name: 'kafka-group/skip-join-barrier',
-    rule: 'S44',
+    rule: 'one-assignment-per-generation',
     breaks: 'A generation begins before every member has rejoined.',
     patches: [{ file: classic, find: '!(isComplete || isOverdue)', replace: 'false' }],
   },
   {
     name: 'kafka-group/reassign-stable-generation',
-    rule: 'S44',
+    rule: 'one-assignment-per-generation',
     breaks: 'A leader replaces an assignment that members have already received.',
     patches: [
       {
@@ -25,7 +25,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: 'kafka-group/accept-old-generation',
-    rule: 'S45',
+    rule: 'old-generations-cannot-commit',
     breaks: 'A classic member commits in a generation that has ended.',
     patches: [
       {
@@ -37,7 +37,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: 'kafka-group/accept-old-epoch',
-    rule: 'S45',
+    rule: 'old-generations-cannot-commit',
     breaks: 'A KIP-848 member commits a partition that it has since released.',
     patches: [
       {
@@ -49,7 +49,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: 'kafka-group/release-while-owned',
-    rule: 'S45',
+    rule: 'old-generations-cannot-commit',
     breaks: 'A revoked partition is reassigned while its KIP-848 member still owns it.',
     patches: [
       {
@@ -61,7 +61,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: 'kafka-group/acknowledge-uncommitted-offset',
-    rule: 'S46',
+    rule: 'stored-offset-is-latest-commit',
     breaks: 'An offset commit is acknowledged before it is replicated.',
     patches: [
       {
@@ -73,7 +73,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: 'group-migration/forget-unreleased',
-    rule: 'S47',
+    rule: 'one-owner-per-partition',
     breaks: 'An upgrade frees partitions that a cooperative member has yet to release.',
     patches: [
       {
@@ -85,7 +85,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: 'group-migration/forget-assignment',
-    rule: 'S47',
+    rule: 'one-owner-per-partition',
     breaks: "An upgrade frees the classic members' partitions.",
     patches: [
       {
@@ -97,19 +97,19 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: 'group-migration/release-while-owned',
-    rule: 'S47',
+    rule: 'one-owner-per-partition',
     breaks: 'A join releases partitions that its cooperative member still owns.',
     patches: [{ file: migration, find: '!owned.has(key)', replace: 'true' }],
   },
   {
     name: 'group-migration/trust-first-assignment',
-    rule: 'S47',
+    rule: 'one-owner-per-partition',
     breaks: 'The first leader after a downgrade hands out partitions that are still owned.',
     patches: [{ file: classic, find: 'owners.size > 0', replace: 'false' }],
   },
   {
     name: 'group-migration/accept-old-generation',
-    rule: 'S45',
+    rule: 'old-generations-cannot-commit',
     breaks: 'A classic member of a mixed group commits a partition that it has released.',
     patches: [
       {
@@ -121,7 +121,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: 'group-migration/accept-released-partition',
-    rule: 'S45',
+    rule: 'old-generations-cannot-commit',
     breaks: 'A member commits a partition that it released at the barrier just before an upgrade.',
     patches: [
       {
@@ -133,7 +133,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: 'group-migration/fence-on-downgrade',
-    rule: 'S48',
+    rule: 'type-change-fences-no-member',
     breaks: 'A downgrade fences the members that remain.',
     patches: [
       {
@@ -145,7 +145,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: 'group-session/restart-at-load',
-    rule: 'S49',
+    rule: 'sessions-last-their-timeout',
     breaks: "Each coordinator restarts a dead member's session.",
     patches: [
       {
@@ -157,7 +157,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
   },
   {
     name: 'group-session/keep-ended-silence',
-    rule: 'S49',
+    rule: 'sessions-last-their-timeout',
     breaks: 'A live member is removed for a silence that it has ended.',
     patches: [
       {

@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const leaseMutants: readonly Mutant[] = [
   {
     name: 'lease/count-from-response',
-    rule: 'B3.13',
+    rule: 'check-lease-after-stall',
     breaks: 'The lease counts from the heartbeat response instead of the request.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     name: 'lease/renew-without-majority',
-    rule: 'B3.13',
+    rule: 'check-lease-after-stall',
     breaks: 'A controller without a majority renews the lease.',
     patches: [
       { file: 'broker/cluster/core/membership.ts', find: '&& response.renewsLease', replace: '' },
@@ -24,7 +24,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     name: 'lease/resume-with-stale-metadata',
-    rule: 'B3.13',
+    rule: 'check-lease-after-stall',
     breaks: 'An expired lease resumes before the broker learns which partitions it lost.',
     patches: [
       {
@@ -36,7 +36,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     name: 'lease/renew-during-fence',
-    rule: 'B3.13',
+    rule: 'check-lease-after-stall',
     breaks: 'A lease is renewed while the fence of its broker is being committed.',
     patches: [
       {
@@ -48,7 +48,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     name: 'lease/skip-check-after-stall',
-    rule: 'B3.14',
+    rule: 'check-lease-after-stall',
     breaks: 'The lease is not checked after a process stall.',
     patches: [
       {
@@ -60,7 +60,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     name: 'lease/follow-deposed-controller',
-    rule: 'B3.5',
+    rule: 'ignore-older-partition-epochs',
     breaks: 'A broker follows a controller of an earlier term.',
     patches: [
       {
@@ -72,7 +72,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     name: 'lease/accept-late-registration',
-    rule: 'B3.9',
+    rule: 'broker-epochs-increase',
     breaks: 'A late registration response changes the broker epoch.',
     patches: [
       {

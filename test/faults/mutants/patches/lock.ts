@@ -8,7 +8,7 @@ const api = 'broker/api/lock/lock-api.ts';
 export const lockMutants: readonly Mutant[] = [
   {
     name: 'lock/reuse-token',
-    rule: 'S34',
+    rule: 'lock-grants-are-linearizable',
     breaks: 'A coordinator does not record the tokens that it grants.',
     patches: [
       { file: table, find: "{ kind: 'counter', lastToken: token }", replace: "{ kind: 'no-op' }" },
@@ -16,13 +16,13 @@ export const lockMutants: readonly Mutant[] = [
   },
   {
     name: 'lock/forget-leases-in-failover',
-    rule: 'S34',
+    rule: 'lock-grants-are-linearizable',
     breaks: 'A new coordinator passes on a lock whose holder still has a lease.',
     patches: [{ file: table, find: 'nowMs + brokerLeaseMs + claim.ttlMs', replace: 'nowMs' }],
   },
   {
     name: 'lock/accept-lower-token',
-    rule: 'S35',
+    rule: 'lock-tokens-never-fall',
     breaks: 'A leader accepts a token below one that it has admitted.',
     patches: [
       {
@@ -34,7 +34,7 @@ export const lockMutants: readonly Mutant[] = [
   },
   {
     name: 'lock/trust-first-token',
-    rule: 'S35',
+    rule: 'lock-tokens-never-fall',
     breaks: 'A new leader admits the first token that it sees, even if it is no longer current.',
     patches: [
       {
@@ -46,13 +46,13 @@ export const lockMutants: readonly Mutant[] = [
   },
   {
     name: 'lock/fence-without-admitting',
-    rule: 'S36',
+    rule: 'fence-stops-older-tokens',
     breaks: 'A fence returns the end of the log but leaves older tokens admitted.',
     patches: [{ file: api, find: 'await guards.admit(found.replica, guard);', replace: '' }],
   },
   {
     name: 'lock/fence-ignores-uncommitted-writes',
-    rule: 'S36',
+    rule: 'fence-stops-older-tokens',
     breaks: 'A fence returns before the appended writes of earlier holders are committed.',
     patches: [{ file: api, find: "'linearizable'", replace: "'leader'" }],
   },

@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const lostLogMutants: readonly Mutant[] = [
   {
     name: 'lost-logs/trust-absence',
-    rule: 'B5.10',
+    rule: 'missing-log-is-lost',
     breaks: 'A log that has vanished is created empty, and reported as intact.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const lostLogMutants: readonly Mutant[] = [
   },
   {
     name: 'lost-logs/suspect-every-absence',
-    rule: 'B5.10',
+    rule: 'missing-log-is-lost',
     breaks: 'A log that was assigned while its broker was down counts as lost.',
     patches: [
       {
@@ -28,7 +28,7 @@ export const lostLogMutants: readonly Mutant[] = [
   },
   {
     name: 'lost-logs/ignore-folder',
-    rule: 'B5.10',
+    rule: 'missing-log-is-lost',
     breaks: 'The records of a folder without metadata are discarded.',
     patches: [
       { file: 'broker/storage/recovery/startup.ts', find: 'changes.adopt(key);', replace: '' },
@@ -36,7 +36,7 @@ export const lostLogMutants: readonly Mutant[] = [
   },
   {
     name: 'lost-logs/trust-idle-flag',
-    rule: 'B5.10',
+    rule: 'missing-log-is-lost',
     breaks: 'A log whose active flag was lost is cut back to its checkpoint end.',
     patches: [
       {
@@ -48,7 +48,7 @@ export const lostLogMutants: readonly Mutant[] = [
   },
   {
     name: 'lost-logs/keep-stamp',
-    rule: 'B5.10',
+    rule: 'missing-log-is-lost',
     breaks: 'A store from just before a log was created passes for the current one.',
     patches: [
       {
@@ -60,7 +60,7 @@ export const lostLogMutants: readonly Mutant[] = [
   },
   {
     name: 'lost-logs/trust-reverted-machine',
-    rule: 'B3.10',
+    rule: 'mark-suspects-first',
     breaks:
       'A broker that was reverted with its memory adopts the current stamp, and stays electable.',
     patches: [
@@ -73,7 +73,7 @@ export const lostLogMutants: readonly Mutant[] = [
   },
   {
     name: 'lost-logs/ignore-checksums',
-    rule: 'B5.12',
+    rule: 'store-rows-have-checksums',
     breaks: 'Rows that fail their checksum are used.',
     patches: [
       {

@@ -13,7 +13,7 @@ const promotion = 'tools/mirror/promotion.ts';
 export const mirrorMutants: readonly Mutant[] = [
   {
     name: 'mirror/copy-aborted',
-    rule: 'S92',
+    rule: 'mirror-keeps-offsets',
     breaks: 'Aborted records are copied.',
     patches: [
       {
@@ -25,7 +25,7 @@ export const mirrorMutants: readonly Mutant[] = [
   },
   {
     name: 'mirror/hide-after-abort',
-    rule: 'S92',
+    rule: 'mirror-keeps-offsets',
     breaks: "A producer's transactions after an abort are taken for aborted too.",
     patches: [
       {
@@ -37,7 +37,7 @@ export const mirrorMutants: readonly Mutant[] = [
   },
   {
     name: 'mirror/ignore-truncation',
-    rule: 'S92',
+    rule: 'mirror-keeps-offsets',
     breaks: 'A source that has grown past the mirror again is not compared with it.',
     patches: [
       {
@@ -49,13 +49,13 @@ export const mirrorMutants: readonly Mutant[] = [
   },
   {
     name: 'mirror/hide-deleted-prefix',
-    rule: 'S92',
+    rule: 'mirror-keeps-offsets',
     breaks: 'The mirror passes records that the source deleted uncopied, and does not say so.',
     patches: [{ file: copy, find: 'this.#passDeleted(mirror.end, source.start);', replace: '' }],
   },
   {
     name: 'mirror/apply-own-retention',
-    rule: 'S92',
+    rule: 'mirror-keeps-offsets',
     breaks: 'Retention deletes records that the source still has.',
     patches: [
       {
@@ -67,7 +67,7 @@ export const mirrorMutants: readonly Mutant[] = [
   },
   {
     name: 'mirror/mix-topics',
-    rule: 'S93',
+    rule: 'mirror-owns-its-topics',
     breaks: 'A recreated source is copied into the old mirror.',
     patches: [
       {
@@ -79,7 +79,7 @@ export const mirrorMutants: readonly Mutant[] = [
   },
   {
     name: 'mirror/accept-late-mirror',
-    rule: 'S93',
+    rule: 'mirror-owns-its-topics',
     breaks: 'A mirror changes offsets and deletes records after the promotion.',
     patches: [
       {
@@ -91,25 +91,25 @@ export const mirrorMutants: readonly Mutant[] = [
   },
   {
     name: 'mirror/offsets-before-outputs',
-    rule: 'S94',
+    rule: 'mirror-records-before-offsets',
     breaks: 'Offsets are committed while outputs have yet to be copied.',
     patches: [{ file: 'tools/mirror/mirror.ts', find: '(copy.end ?? -1) < end', replace: 'false' }],
   },
   {
     name: 'mirror/force-newest-offsets',
-    rule: 'S94',
+    rule: 'mirror-records-before-offsets',
     breaks: 'A forced promotion takes offsets whose outputs are missing.',
     patches: [{ file: promotion, find: 'isComplete ? await', replace: 'true ? await' }],
   },
   {
     name: 'mirror/rewind-moved-group',
-    rule: 'S94',
+    rule: 'mirror-records-before-offsets',
     breaks: 'A group that has come to this cluster is moved back.',
     patches: [{ file: progress, find: 'mirror?.hasHadMembers === true', replace: 'false' }],
   },
   {
     name: 'mirror/promote-while-behind',
-    rule: 'S95',
+    rule: 'promote-only-when-quiet',
     breaks: 'A topic is promoted before its last records are copied.',
     patches: [
       {
@@ -121,19 +121,19 @@ export const mirrorMutants: readonly Mutant[] = [
   },
   {
     name: 'mirror/promote-while-written',
-    rule: 'S95',
+    rule: 'promote-only-when-quiet',
     breaks: 'A topic is promoted while its source grows.',
     patches: [{ file: progress, find: 'source.end !== earlierEnd', replace: 'false' }],
   },
   {
     name: 'mirror/promote-active-group',
-    rule: 'S95',
+    rule: 'promote-only-when-quiet',
     breaks: 'A topic is promoted while a group reads its source.',
     patches: [{ file: progress, find: 'now.activeGroups.includes(state.group)', replace: 'false' }],
   },
   {
     name: 'mirror/select-only-existing-denials',
-    rule: 'S96',
+    rule: 'mirrored-acls-never-widen',
     breaks: 'A prefix or wildcard is copied without the denials that limit it.',
     patches: [
       {
@@ -145,7 +145,7 @@ export const mirrorMutants: readonly Mutant[] = [
   },
   {
     name: 'mirror/allow-before-forbidding',
-    rule: 'S96',
+    rule: 'mirrored-acls-never-widen',
     breaks: 'Allowances are copied before denials.',
     patches: [
       { file: acls, find: '[...forbidding, ...allowing]', replace: '[...allowing, ...forbidding]' },
@@ -153,7 +153,7 @@ export const mirrorMutants: readonly Mutant[] = [
   },
   {
     name: 'mirror/ignore-uncopied-denial',
-    rule: 'S96',
+    rule: 'mirrored-acls-never-widen',
     breaks: 'Allowances are copied although a denial cannot be.',
     patches: [
       { file: acls, find: 'refusals.length > 0 ? forbidding', replace: 'false ? forbidding' },
@@ -161,19 +161,19 @@ export const mirrorMutants: readonly Mutant[] = [
   },
   {
     name: 'mirror/lift-needed-denial',
-    rule: 'S96',
+    rule: 'mirrored-acls-never-widen',
     breaks: 'A denial is lifted although it limits an allowance that only this cluster has.',
     patches: [{ file: acls, find: 'own.some((acl) => overlap(acl, denial))', replace: 'false' }],
   },
   {
     name: 'mirror/open-deleted-topic',
-    rule: 'S96',
+    rule: 'mirrored-acls-never-widen',
     breaks: 'The mirror of a topic that the source has deleted loses its denials.',
     patches: [{ file: acls, find: 'appliesToAny(denial, local.orphans)', replace: 'false' }],
   },
   {
     name: 'mirror/open-promoted-topic',
-    rule: 'S96',
+    rule: 'mirrored-acls-never-widen',
     breaks: 'An allowance is copied without its denial on a promoted topic.',
     patches: [
       { file: acls, find: 'leftBehind.some((acl) => overlap(allowance, acl))', replace: 'false' },
@@ -181,19 +181,19 @@ export const mirrorMutants: readonly Mutant[] = [
   },
   {
     name: 'mirror/records-before-denials',
-    rule: 'S96',
+    rule: 'mirrored-acls-never-widen',
     breaks: 'Records do not wait for the ACLs.',
     patches: [{ file: copy, find: 'await acls?.pass();', replace: '' }],
   },
   {
     name: 'mirror/records-overtake-denials',
-    rule: 'S96',
+    rule: 'mirrored-acls-never-widen',
     breaks: 'Records are appended before every broker has the ACLs.',
     patches: [{ file: aclCopy, find: 'await clusters.awaitBrokers();', replace: '' }],
   },
   {
     name: 'mirror/forget-copied-acls',
-    rule: 'S96',
+    rule: 'mirrored-acls-never-widen',
     breaks: 'An allowance that the source has revoked stays.',
     patches: [
       { file: acls, find: 'isHere(acl) ? [acl] : [acl, receiptOf(acl)]', replace: '[acl]' },
@@ -201,31 +201,31 @@ export const mirrorMutants: readonly Mutant[] = [
   },
   {
     name: 'mirror/revoke-promoted-rights',
-    rule: 'S96',
+    rule: 'mirrored-acls-never-widen',
     breaks: 'A mirror of other topics revokes the rights on a promoted one.',
     patches: [{ file: promotion, find: 'await adoptAcls(clusters, topics);', replace: '' }],
   },
   {
     name: 'mirror/promote-old-acls',
-    rule: 'S97',
+    rule: 'promotion-is-complete',
     breaks: 'A promotion does not copy the last ACLs.',
     patches: [{ file: promotion, find: 'readMark(local).copiesAcls', replace: 'false' }],
   },
   {
     name: 'mirror/promote-over-overrides',
-    rule: 'S97',
+    rule: 'promotion-is-complete',
     breaks: 'A promotion undoes the settings that the operator has replaced.',
     patches: [{ file: topics, find: 'choices.includes(name)', replace: 'false' }],
   },
   {
     name: 'mirror/promote-refused-settings',
-    rule: 'S97',
+    rule: 'promotion-is-complete',
     breaks: 'A topic is promoted although its settings cannot be copied.',
     patches: [{ file: promotion, find: '...refusedSettings, ', replace: '' }],
   },
   {
     name: 'mirror/keep-deleted-group',
-    rule: 'S97',
+    rule: 'promotion-is-complete',
     breaks: 'A group that the source has deleted keeps its offsets.',
     patches: [{ file: progress, find: '!kept.has(partitionName(entry))', replace: 'false' }],
   },

@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const placementMutants: readonly Mutant[] = [
   {
     name: 'placement/create-on-shared-machine',
-    rule: 'S43',
+    rule: 'one-replica-per-machine',
     breaks: 'A new partition gets two replicas on one machine.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const placementMutants: readonly Mutant[] = [
   },
   {
     name: 'placement/reassign-to-shared-machine',
-    rule: 'S43',
+    rule: 'one-replica-per-machine',
     breaks: 'A reassignment ends with two replicas on one machine.',
     patches: [
       {

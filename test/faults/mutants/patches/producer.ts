@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const producerMutants: readonly Mutant[] = [
   {
     name: 'producer/exceed-max-in-flight',
-    rule: 'B6.5',
+    rule: 'five-batches-in-flight',
     breaks: 'More batches are in flight than the broker can deduplicate.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const producerMutants: readonly Mutant[] = [
   },
   {
     name: 'producer/send-after-rejection',
-    rule: 'B6.5',
+    rule: 'five-batches-in-flight',
     breaks: 'After a rejection, the producer sends without waiting for in-flight batches.',
     patches: [
       {
@@ -28,7 +28,7 @@ export const producerMutants: readonly Mutant[] = [
   },
   {
     name: 'producer/resend-under-new-epoch',
-    rule: 'B6.3',
+    rule: 'reject-sequence-gaps',
     breaks: 'A batch that may have been written is resent under a new producer epoch.',
     patches: [
       {
@@ -40,7 +40,7 @@ export const producerMutants: readonly Mutant[] = [
   },
   {
     name: 'sequence/report-gap-without-lease',
-    rule: 'B6.3',
+    rule: 'reject-sequence-gaps',
     breaks: 'A deposed leader reports a gap in its stale log.',
     patches: [
       {
@@ -52,7 +52,7 @@ export const producerMutants: readonly Mutant[] = [
   },
   {
     name: 'sequence/report-gap-behind-refusal',
-    rule: 'B6.3',
+    rule: 'reject-sequence-gaps',
     breaks: 'The batch behind a refused one gets a sequence error.',
     patches: [
       {
@@ -64,7 +64,7 @@ export const producerMutants: readonly Mutant[] = [
   },
   {
     name: 'sequence/resume-behind-refusal',
-    rule: 'B6.3',
+    rule: 'reject-sequence-gaps',
     breaks: 'A batch overtakes one that was refused while its topic did not exist.',
     patches: [
       {
@@ -76,7 +76,7 @@ export const producerMutants: readonly Mutant[] = [
   },
   {
     name: 'sequence/resume-at-first-attempt',
-    rule: 'B6.3',
+    rule: 'reject-sequence-gaps',
     breaks: 'A batch overtakes one that another broker refused.',
     patches: [
       {
@@ -88,7 +88,7 @@ export const producerMutants: readonly Mutant[] = [
   },
   {
     name: 'sequence/acknowledge-aborted-duplicate',
-    rule: 'B6.2',
+    rule: 'remember-five-batches',
     breaks: 'New records are acknowledged as the retry of an aborted batch.',
     patches: [
       {

@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const queueStorageMutants: readonly Mutant[] = [
   {
     name: 'queue-storage/expire-on-followers',
-    rule: 'S81',
+    rule: 'retention-waits-for-queues',
     breaks: 'Only the leader keeps unfinished jobs.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const queueStorageMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-storage/expire-in-bucket',
-    rule: 'S81',
+    rule: 'retention-waits-for-queues',
     breaks: 'Retention in the bucket ignores queues.',
     patches: [
       {
@@ -28,7 +28,7 @@ export const queueStorageMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-storage/expire-scanned-jobs',
-    rule: 'S81',
+    rule: 'retention-waits-for-queues',
     breaks: 'Retention waits only until a queue has scanned a job.',
     patches: [
       {
@@ -40,7 +40,7 @@ export const queueStorageMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-storage/unknown-is-finished',
-    rule: 'S81',
+    rule: 'retention-waits-for-queues',
     breaks: 'A queue whose coordinator does not respond holds nothing.',
     patches: [
       {
@@ -52,7 +52,7 @@ export const queueStorageMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-storage/follow-fastest-queue',
-    rule: 'S81',
+    rule: 'retention-waits-for-queues',
     breaks: 'A job expires once any queue has finished it.',
     patches: [
       {
@@ -64,7 +64,7 @@ export const queueStorageMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-storage/compact-unfinished',
-    rule: 'S81',
+    rule: 'retention-waits-for-queues',
     breaks: 'Compaction ignores queues.',
     patches: [
       {
@@ -76,7 +76,7 @@ export const queueStorageMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-storage/accept-any-delay',
-    rule: 'S82',
+    rule: 'refuse-jobs-due-after-retention',
     breaks: 'A job is accepted although it expires before it is due.',
     patches: [
       {
@@ -88,7 +88,7 @@ export const queueStorageMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-storage/skip-recreated-topic',
-    rule: 'S32',
+    rule: 'no-job-is-skipped',
     breaks: 'A queue starts at the end of a recreated topic.',
     patches: [
       {
@@ -100,7 +100,7 @@ export const queueStorageMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-storage/discard-unreadable',
-    rule: 'S32',
+    rule: 'no-job-is-skipped',
     breaks: 'A job that the bucket fails to supply counts as compacted.',
     patches: [
       {
@@ -112,7 +112,7 @@ export const queueStorageMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-storage/never-strand',
-    rule: 'L12',
+    rule: 'queues-finish-every-job',
     breaks: 'Unreadable jobs stay ahead of local ones.',
     patches: [
       {
@@ -124,7 +124,7 @@ export const queueStorageMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-storage/load-needs-bucket',
-    rule: 'L12',
+    rule: 'queues-finish-every-job',
     breaks: 'A new leader looks up the start of the log even if the queue has a position.',
     patches: [
       {

@@ -6,7 +6,7 @@ const file = 'broker/queue/core/share-partition.ts';
 export const queueMutants: readonly Mutant[] = [
   {
     name: 'queue/forget-acknowledgement',
-    rule: 'S31',
+    rule: 'finished-jobs-never-return',
     breaks: 'A leader confirms an acknowledgement without storing it.',
     patches: [
       {
@@ -18,7 +18,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue/store-acquired-as-finished',
-    rule: 'S32',
+    rule: 'no-job-is-skipped',
     breaks: 'The stored state omits acquired records, so a failover loses them.',
     patches: [
       {
@@ -30,7 +30,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-controls/ignore-pause',
-    rule: 'S77',
+    rule: 'paused-queue-delivers-nothing',
     breaks: 'A paused queue delivers records.',
     patches: [
       { file, find: 'if (this.#policy.paused) return 0;', replace: '' },
@@ -39,7 +39,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-controls/confirm-pause-early',
-    rule: 'S77',
+    rule: 'paused-queue-delivers-nothing',
     breaks: 'A pause is confirmed before the leaders know of it.',
     patches: [
       {
@@ -51,7 +51,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-controls/whole-rate-per-partition',
-    rule: 'S78',
+    rule: 'queue-rate-holds',
     breaks: 'Every partition delivers at the rate of the whole queue.',
     patches: [
       {
@@ -63,7 +63,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-controls/reuse-turns',
-    rule: 'S78',
+    rule: 'queue-rate-holds',
     breaks: 'A new leader uses the turns of its predecessor again.',
     patches: [
       {
@@ -75,13 +75,13 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-controls/cancel-unblocks-key',
-    rule: 'S79',
+    rule: 'cancellation-finishes-job',
     breaks: 'Cancelling a blocked record lets the next of its key overtake.',
     patches: [{ file, find: 'if (row.status === Status.blocked) this.#unlink(row);', replace: '' }],
   },
   {
     name: 'queue-controls/confirm-cancel-early',
-    rule: 'S79',
+    rule: 'cancellation-finishes-job',
     breaks: 'A cancellation is confirmed before it is stored.',
     patches: [
       {
@@ -93,7 +93,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-controls/redrive-every-queue',
-    rule: 'S80',
+    rule: 'redrive-at-most-once',
     breaks: "A queue runs the copy of another queue's dead letter.",
     patches: [
       {
@@ -105,7 +105,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-controls/forget-single-retry',
-    rule: 'S80',
+    rule: 'redrive-at-most-once',
     breaks: 'A redrive copies a dead job that was retried on its own.',
     patches: [
       {
@@ -117,7 +117,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-controls/expire-redrive-offsets',
-    rule: 'S80',
+    rule: 'redrive-at-most-once',
     breaks: 'The record of settled dead letters expires like idle offsets.',
     patches: [
       {
@@ -129,13 +129,13 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue/ignore-key-order',
-    rule: 'S33',
+    rule: 'jobs-on-time-and-in-order',
     breaks: 'A record does not wait for the previous one of its key.',
     patches: [{ file, find: 'if (previous === undefined) return', replace: 'return' }],
   },
   {
     name: 'queue/skip-delay-behind-key',
-    rule: 'S33',
+    rule: 'jobs-on-time-and-in-order',
     breaks: 'A record that has waited for its key is delivered before its due time.',
     patches: [
       { file, find: 'this.#schedule(next, next.timeMs)', replace: 'this.#schedule(next, 0)' },
@@ -143,13 +143,13 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue/expire-all-locks',
-    rule: 'S33',
+    rule: 'jobs-on-time-and-in-order',
     breaks: 'The expiry of one lock ends all others too.',
     patches: [{ file, find: 'if (row.timeMs > nowMs)', replace: 'if (false)' }],
   },
   {
     name: 'queue/reclaim-not-stored',
-    rule: 'S73',
+    rule: 'store-deliveries-first',
     breaks: 'A delivery is made before its holder is stored.',
     patches: [
       {
@@ -161,13 +161,13 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue/reclaim-without-grace',
-    rule: 'S73',
+    rule: 'store-deliveries-first',
     breaks: 'A new leader frees held records at once.',
     patches: [{ file, find: 'Math.min(this.#policy.lockMs, reclaimGraceMs)', replace: '0' }],
   },
   {
     name: 'queue/reclaim-too-late',
-    rule: 'S73',
+    rule: 'store-deliveries-first',
     breaks: 'A worker with a long lock renews it only after the grace period.',
     patches: [
       { file: 'client/queue/acquisition.ts', find: 'reclaimGraceMs / 5', replace: 'Infinity' },
@@ -175,7 +175,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue/reclaim-by-anyone',
-    rule: 'S74',
+    rule: 'only-holder-reclaims',
     breaks: 'Any worker that knows the number of a delivery can reclaim it.',
     patches: [
       {
@@ -187,19 +187,19 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue/reclaim-any-delivery',
-    rule: 'S74',
+    rule: 'only-holder-reclaims',
     breaks: "An acknowledgement applies to another of the worker's deliveries.",
     patches: [{ file, find: 'return delivery === latest?.number;', replace: 'return true;' }],
   },
   {
     name: 'queue/reclaim-undoes-all-deliveries',
-    rule: 'S74',
+    rule: 'only-holder-reclaims',
     breaks: 'One lost response frees the records that the worker is running.',
     patches: [{ file, find: 'numbers.includes(number)', replace: 'true' }],
   },
   {
     name: 'queue/attempt-of-unclaimed-job',
-    rule: 'S75',
+    rule: 'undone-delivery-uses-no-attempt',
     breaks: 'A record that may never have been delivered loses its attempt.',
     patches: [
       {
@@ -211,7 +211,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue/attempt-of-lost-delivery',
-    rule: 'S75',
+    rule: 'undone-delivery-uses-no-attempt',
     breaks: 'A record whose response was lost waits for its lock, and loses its attempt.',
     patches: [
       {
@@ -223,13 +223,13 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue/attempt-of-bystander',
-    rule: 'S76',
+    rule: 'crashes-narrow-down-suspects',
     breaks: 'Every suspect of a group is charged for the crash.',
     patches: [{ file, find: 'if (group?.wasShared)', replace: 'if (false)' }],
   },
   {
     name: 'queue/attempt-without-narrowing',
-    rule: 'S76',
+    rule: 'crashes-narrow-down-suspects',
     breaks: 'A crash does not shrink the group, so a record kills workers for ever.',
     patches: [
       {
@@ -241,7 +241,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue/start-returned-job',
-    rule: 'S122',
+    rule: 'workers-return-waiting-jobs',
     breaks: 'A worker gives a job back, and starts it all the same.',
     patches: [
       {
@@ -253,7 +253,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-prefetch/never-give-back',
-    rule: 'S122',
+    rule: 'workers-return-waiting-jobs',
     breaks: 'A busy worker keeps its prefetched jobs.',
     patches: [
       { file: 'client/queue/held-records.ts', find: 'this.#giveBackIfDue(nowMs);', replace: '' },
@@ -261,7 +261,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-prefetch/report-loss-when-free',
-    rule: 'S122',
+    rule: 'workers-return-waiting-jobs',
     breaks: 'Prefetched jobs whose response was lost wait until their worker is free.',
     patches: [
       {
@@ -273,13 +273,13 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-prefetch/charge-unstarted',
-    rule: 'S121',
+    rule: 'prefetch-uses-no-attempts',
     breaks: 'A crash uses an attempt of the jobs that never started.',
     patches: [{ file, find: 'offsets.length >= needed)', replace: 'false)' }],
   },
   {
     name: 'queue-prefetch/renew-as-running',
-    rule: 'S121',
+    rule: 'prefetch-uses-no-attempts',
     breaks: 'A renewal makes a job count as started.',
     patches: [
       {
@@ -291,7 +291,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-prefetch/never-suspect',
-    rule: 'S121',
+    rule: 'prefetch-uses-no-attempts',
     breaks: 'A prefetched job is never suspected, so it kills workers for ever.',
     patches: [
       {
@@ -304,19 +304,19 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-prefetch/blame-other-partition',
-    rule: 'S121',
+    rule: 'prefetch-uses-no-attempts',
     breaks: 'A job loses its last attempt to a prefetched one from another partition.',
     patches: [{ file, find: 'isUnreported ||', replace: '' }],
   },
   {
     name: 'queue-prefetch/forget-blocking',
-    rule: 'S122',
+    rule: 'workers-return-waiting-jobs',
     breaks: 'A worker whose handlers block the event loop keeps prefetched jobs every time.',
     patches: [{ file: 'client/queue/core/prefetch.ts', find: 'ms < minBlockMs', replace: 'true' }],
   },
   {
     name: 'queue-prefetch/starve-suspects',
-    rule: 'S121',
+    rule: 'prefetch-uses-no-attempts',
     breaks: 'A worker goes on prefetching, so it never has a free handler for a suspect.',
     patches: [
       { file: 'client/queue/core/prefetch.ts', find: 'advice?.hasSuspects', replace: 'false' },
@@ -324,7 +324,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue-prefetch/write-overtakes',
-    rule: 'S120',
+    rule: 'share-writes-stay-in-order',
     breaks: 'The coordinator applies a state write before the previous one, which is then lost.',
     patches: [
       {
@@ -336,7 +336,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: 'queue/never-expire-locks',
-    rule: 'L12',
+    rule: 'queues-finish-every-job',
     breaks: 'A record stays with a worker that has vanished.',
     patches: [{ file, find: 'this.#time.nowMs + lockMs', replace: 'Infinity' }],
   },

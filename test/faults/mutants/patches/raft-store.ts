@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const raftStoreMutants: readonly Mutant[] = [
   {
     name: 'raft-store/load-corrupt-snapshot',
-    rule: 'B4.11',
+    rule: 'damaged-voter-never-leads',
     breaks: 'A snapshot is restored without checking its length and checksum.',
     patches: [
       {
@@ -16,13 +16,13 @@ export const raftStoreMutants: readonly Mutant[] = [
   },
   {
     name: 'raft-store/keep-gap-before-snapshot',
-    rule: 'B4.11',
+    rule: 'damaged-voter-never-leads',
     breaks: 'A log that ends before the snapshot is kept, which leaves a gap.',
     patches: [{ file: 'controller/raft/store.ts', find: 'last >= covered.index', replace: 'true' }],
   },
   {
     name: 'raft-store/skip-damage-marker',
-    rule: 'B4.12',
+    rule: 'damaged-voter-never-leads',
     breaks: 'A log that lost entries is not marked as damaged.',
     patches: [
       {
@@ -34,7 +34,7 @@ export const raftStoreMutants: readonly Mutant[] = [
   },
   {
     name: 'raft-store/ignore-recorded-end',
-    rule: 'B4.15',
+    rule: 'torn-tail-or-corruption',
     breaks: 'A log that ends before its recorded last index is considered intact.',
     patches: [
       {
@@ -46,7 +46,7 @@ export const raftStoreMutants: readonly Mutant[] = [
   },
   {
     name: 'raft-store/trust-stale-bounds',
-    rule: 'B4.15',
+    rule: 'torn-tail-or-corruption',
     breaks: 'A stale bounds row truncates entries that later rows show to be durable.',
     patches: [
       {
@@ -58,7 +58,7 @@ export const raftStoreMutants: readonly Mutant[] = [
   },
   {
     name: 'raft-store/accept-stale-entry',
-    rule: 'B4.15',
+    rule: 'torn-tail-or-corruption',
     breaks: 'An entry that was replaced, and that a stale block has brought back, goes unnoticed.',
     patches: [
       {
@@ -70,13 +70,13 @@ export const raftStoreMutants: readonly Mutant[] = [
   },
   {
     name: 'raft-store/commit-stale-entry',
-    rule: 'B4.15',
+    rule: 'torn-tail-or-corruption',
     breaks: 'The stored commit index covers entries of a damaged log that may have been replaced.',
     patches: [{ file: 'controller/raft/store.ts', find: 'mayBeStale ? 0 :', replace: '' }],
   },
   {
     name: 'raft-repair/end-early',
-    rule: 'B4.23',
+    rule: 'voters-repair-without-leader',
     breaks: 'A damaged member leads before its log has reached its former end.',
     patches: [
       {
@@ -88,7 +88,7 @@ export const raftStoreMutants: readonly Mutant[] = [
   },
   {
     name: 'raft-repair/discard-salvaged-entries',
-    rule: 'B4.23',
+    rule: 'voters-repair-without-leader',
     breaks:
       'The intact entries after a damaged one are not used, although they may be the last copy.',
     patches: [

@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const raftMutants: readonly Mutant[] = [
   {
     name: 'raft/forget-vote',
-    rule: 'B4.2',
+    rule: 'durable-term-and-vote',
     breaks: 'A voter does not record its vote, so it can vote twice in a term.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const raftMutants: readonly Mutant[] = [
   },
   {
     name: 'raft/vote-before-flush',
-    rule: 'B4.1',
+    rule: 'durable-term-and-vote',
     breaks: 'A vote is sent before it is flushed.',
     patches: [
       {
@@ -28,7 +28,7 @@ export const raftMutants: readonly Mutant[] = [
   },
   {
     name: 'raft/vote-for-stale-log',
-    rule: '6.1',
+    rule: 'raft-quorum',
     breaks: 'A candidate gets votes although its log is behind.',
     patches: [
       {
@@ -40,7 +40,7 @@ export const raftMutants: readonly Mutant[] = [
   },
   {
     name: 'raft/vote-with-damaged-log',
-    rule: 'B4.12',
+    rule: 'damaged-voter-never-leads',
     breaks: 'A member with a damaged log votes and campaigns.',
     patches: [
       {
@@ -57,7 +57,7 @@ export const raftMutants: readonly Mutant[] = [
   },
   {
     name: 'raft/skip-pre-vote',
-    rule: 'B4.5',
+    rule: 'pre-vote-changes-nothing',
     breaks: 'A member that returns from a network partition deposes a healthy leader.',
     patches: [
       {
@@ -69,7 +69,7 @@ export const raftMutants: readonly Mutant[] = [
   },
   {
     name: 'raft/commit-earlier-term',
-    rule: 'B4.4',
+    rule: 'commit-only-current-term',
     breaks: 'Entries of earlier terms are committed by counting replicas.',
     patches: [
       {
@@ -81,7 +81,7 @@ export const raftMutants: readonly Mutant[] = [
   },
   {
     name: 'raft/count-unflushed-entries',
-    rule: 'B4.3',
+    rule: 'flush-entries-before-ack',
     breaks: 'Entries count towards a majority before they are flushed.',
     patches: [
       {
@@ -103,7 +103,7 @@ export const raftMutants: readonly Mutant[] = [
   },
   {
     name: 'raft/keep-conflicting-entries',
-    rule: '6.1',
+    rule: 'raft-quorum',
     breaks: 'A follower keeps entries that conflict with the leader.',
     patches: [
       {
@@ -115,7 +115,7 @@ export const raftMutants: readonly Mutant[] = [
   },
   {
     name: 'raft/change-voters-early',
-    rule: 'B4.7',
+    rule: 'one-voter-change-at-a-time',
     breaks: 'A leader changes the voters before it has committed an entry in its term.',
     patches: [
       {
@@ -127,7 +127,7 @@ export const raftMutants: readonly Mutant[] = [
   },
   {
     name: 'raft/overlap-voter-changes',
-    rule: 'B4.7',
+    rule: 'one-voter-change-at-a-time',
     breaks: 'Two voter changes are in flight at once.',
     patches: [
       { file: 'controller/raft/core/membership.ts', find: 'if (isPending)', replace: 'if (false)' },
@@ -135,7 +135,7 @@ export const raftMutants: readonly Mutant[] = [
   },
   {
     name: 'raft/read-without-majority',
-    rule: 'B4.14',
+    rule: 'reads-need-a-majority',
     breaks: 'A leader serves a read without confirming its leadership.',
     patches: [
       {
@@ -152,7 +152,7 @@ export const raftMutants: readonly Mutant[] = [
   },
   {
     name: 'raft/lead-without-majority',
-    rule: 'B4.6',
+    rule: 'step-down-without-majority',
     breaks: 'A leader that cannot reach a majority never steps down.',
     patches: [
       {

@@ -6,37 +6,37 @@ const file = 'broker/cluster/core/readiness.ts';
 export const readinessMutants: readonly Mutant[] = [
   {
     name: 'readiness/ignore-storage-id',
-    rule: 'B4.20',
+    rule: 'ready-when-replicas-are-back',
     breaks: 'A voter with a new disk is not told to replace its vote.',
     patches: [{ file, find: 'own.storageId === this.#node.storageId', replace: 'true' }],
   },
   {
     name: 'readiness/ready-during-replacement',
-    rule: 'B4.20',
+    rule: 'ready-when-replicas-are-back',
     breaks: 'A node is ready between the removal of its old vote and the addition of the new one.',
     patches: [{ file, find: 'this.#fullVoterCount = voters.length;', replace: '' }],
   },
   {
     name: 'readiness/count-learner',
-    rule: 'B4.20',
+    rule: 'ready-when-replicas-are-back',
     breaks: 'A learner passes for a voter.',
     patches: [{ file, find: 'members.filter(({ isLearner }) => !isLearner)', replace: 'members' }],
   },
   {
     name: 'readiness/ignore-raft-lag',
-    rule: 'B4.20',
+    rule: 'ready-when-replicas-are-back',
     breaks: 'A voter is ready before it has caught up.',
     patches: [{ file, find: 'hasCaughtUp && !isDamaged', replace: '!isDamaged' }],
   },
   {
     name: 'readiness/ignore-raft-damage',
-    rule: 'B4.20',
+    rule: 'ready-when-replicas-are-back',
     breaks: 'A voter is ready although its damaged log forbids it to vote.',
     patches: [{ file, find: 'hasCaughtUp && !isDamaged', replace: 'hasCaughtUp' }],
   },
   {
     name: 'readiness/ignore-missing-role',
-    rule: 'B4.20',
+    rule: 'ready-when-replicas-are-back',
     breaks: 'A voter is ready without the controller role.',
     patches: [
       { file, find: "this.#listed === 'no' ? undefined : lacksRole(nodeId)", replace: 'undefined' },
@@ -44,7 +44,7 @@ export const readinessMutants: readonly Mutant[] = [
   },
   {
     name: 'readiness/wait-for-replica-again',
-    rule: 'B4.20',
+    rule: 'ready-when-replicas-are-back',
     breaks: 'A later ISR shrink makes a broker unready.',
     patches: [
       {
@@ -56,7 +56,7 @@ export const readinessMutants: readonly Mutant[] = [
   },
   {
     name: 'readiness/wait-for-probation',
-    rule: 'B4.20',
+    rule: 'ready-when-replicas-are-back',
     breaks: 'Probation blocks a rolling restart.',
     patches: [
       {
@@ -68,13 +68,13 @@ export const readinessMutants: readonly Mutant[] = [
   },
   {
     name: 'readiness/ignore-backlog',
-    rule: 'B4.20',
+    rule: 'ready-when-replicas-are-back',
     breaks: 'A degraded broker is ready while its replicas are still empty.',
     patches: [{ file, find: 'this.#hasCopiedBacklog(partitionIdOf(hosted))', replace: 'true' }],
   },
   {
     name: 'readiness/ignore-full-disk',
-    rule: 'B4.20',
+    rule: 'ready-when-replicas-are-back',
     breaks: 'A broker is ready although its replicas cannot rejoin when the next node stops.',
     patches: [{ file, find: 'isFull ||', replace: '' }],
   },

@@ -8,7 +8,7 @@ const budget = 'controller/state/core/repair/disk-budget.ts';
 export const repairMutants: readonly Mutant[] = [
   {
     name: 'repair/skip-the-delay',
-    rule: 'B3.30',
+    rule: 'rebuild-only-lost-brokers',
     breaks: 'A broker is replaced as soon as it is fenced.',
     patches: [
       {
@@ -20,7 +20,7 @@ export const repairMutants: readonly Mutant[] = [
   },
   {
     name: 'repair/add-up-outages',
-    rule: 'B3.30',
+    rule: 'rebuild-only-lost-brokers',
     breaks: 'Outages add up however long the broker was back in between.',
     patches: [
       {
@@ -32,7 +32,7 @@ export const repairMutants: readonly Mutant[] = [
   },
   {
     name: 'repair/count-maintenance',
-    rule: 'B3.30',
+    rule: 'rebuild-only-lost-brokers',
     breaks: 'Time in maintenance counts towards the delay.',
     patches: [
       {
@@ -44,7 +44,7 @@ export const repairMutants: readonly Mutant[] = [
   },
   {
     name: 'repair/count-wide-outage',
-    rule: 'B3.30',
+    rule: 'rebuild-only-lost-brokers',
     breaks: 'The last machine to return from a wide outage is lost at once.',
     patches: [
       {
@@ -56,13 +56,13 @@ export const repairMutants: readonly Mutant[] = [
   },
   {
     name: 'repair/act-in-wide-outage',
-    rule: 'B3.30',
+    rule: 'rebuild-only-lost-brokers',
     breaks: 'Repairs start while over a third of the machines are down.',
     patches: [{ file: planner, find: '&& !isWideOutage(image)', replace: '' }],
   },
   {
     name: 'repair/act-without-leader',
-    rule: 'B3.31',
+    rule: 'rebuild-exemptions',
     breaks: 'A leaderless partition is reassigned.',
     patches: [
       {
@@ -74,7 +74,7 @@ export const repairMutants: readonly Mutant[] = [
   },
   {
     name: 'repair/replace-reassignment',
-    rule: 'B3.31',
+    rule: 'rebuild-exemptions',
     breaks: "A repair replaces an operator's reassignment.",
     patches: [
       {
@@ -86,7 +86,7 @@ export const repairMutants: readonly Mutant[] = [
   },
   {
     name: 'repair/cancel-reassignment',
-    rule: 'B3.31',
+    rule: 'rebuild-exemptions',
     breaks: "An operator's reassignment is cancelled like a repair.",
     patches: [
       {
@@ -98,7 +98,7 @@ export const repairMutants: readonly Mutant[] = [
   },
   {
     name: 'repair/share-a-machine',
-    rule: 'B3.32',
+    rule: 'rebuild-targets',
     breaks: 'A rebuilt replica shares a machine with another.',
     patches: [
       {
@@ -110,31 +110,31 @@ export const repairMutants: readonly Mutant[] = [
   },
   {
     name: 'repair/share-a-rack',
-    rule: 'B3.32',
+    rule: 'rebuild-targets',
     breaks: 'A brief outage of the best target costs rack diversity.',
     patches: [{ file: planner, find: 'sameRack <= allowed', replace: 'true' }],
   },
   {
     name: 'repair/use-drained-target',
-    rule: 'B3.32',
+    rule: 'rebuild-targets',
     breaks: 'A drained broker receives replicas.',
     patches: [{ file: planner, find: 'isStaying(image, node) &&', replace: '' }],
   },
   {
     name: 'repair/use-degraded-target',
-    rule: 'B3.32',
+    rule: 'rebuild-targets',
     breaks: 'A degraded broker receives replicas.',
     patches: [{ file: planner, find: '!isDegraded(image, node) &&', replace: '' }],
   },
   {
     name: 'repair/overbook-target',
-    rule: 'B3.32',
+    rule: 'rebuild-targets',
     breaks: 'Copies that each fit fill their target together.',
     patches: [{ file: budget, find: '> incoming + bytes', replace: '> bytes' }],
   },
   {
     name: 'repair/start-all-at-once',
-    rule: 'B3.32',
+    rule: 'rebuild-targets',
     breaks: 'Any number of repairs run at once.',
     patches: [
       { file: planner, find: "if (!this.#hasSlot(bytes ?? 0)) return 'queued';", replace: '' },
@@ -142,13 +142,13 @@ export const repairMutants: readonly Mutant[] = [
   },
   {
     name: 'repair/fill-target',
-    rule: 'B3.33',
+    rule: 'cancel-needless-rebuilds',
     breaks: 'A copy continues although its target is nearly full.',
     patches: [{ file: planner, find: 'this.#disks.isNearlyFull(node)', replace: 'false' }],
   },
   {
     name: 'repair/cancel-before-in-sync',
-    rule: 'B3.33',
+    rule: 'cancel-needless-rebuilds',
     breaks: 'A repair is given up for a broker that has not caught up.',
     patches: [
       {
@@ -160,7 +160,7 @@ export const repairMutants: readonly Mutant[] = [
   },
   {
     name: 'repair/wait-for-lost-target',
-    rule: 'B3.33',
+    rule: 'cancel-needless-rebuilds',
     breaks: 'A repair waits for a lost target for ever.',
     patches: [
       { file: planner, find: 'adding.some((node) => this.#lost.includes(node))', replace: 'false' },
@@ -168,7 +168,7 @@ export const repairMutants: readonly Mutant[] = [
   },
   {
     name: 'repair/restart-at-once',
-    rule: 'B3.33',
+    rule: 'cancel-needless-rebuilds',
     breaks: 'A cancelled repair starts again at once.',
     patches: [
       {
@@ -180,37 +180,37 @@ export const repairMutants: readonly Mutant[] = [
   },
   {
     name: 'repair/reset-count-on-return',
-    rule: 'B3.30',
+    rule: 'rebuild-only-lost-brokers',
     breaks: 'A broker that is up for a moment now and then is never repaired.',
     patches: [{ file: tracker, find: 'elapsedMs : -elapsedMs', replace: 'elapsedMs : -Infinity' }],
   },
   {
     name: 'repair/spare-restarting-broker',
-    rule: 'B3.30',
+    rule: 'rebuild-only-lost-brokers',
     breaks: 'A broker that keeps restarting is never repaired.',
     patches: [{ file: tracker, find: "|| degradation?.cause === 'restarting'", replace: '' }],
   },
   {
     name: 'repair/return-while-out-of-sync',
-    rule: 'B3.34',
+    rule: 'restore-rack-spread',
     breaks: 'A replica is moved while the partition lacks another.',
     patches: [{ file: planner, find: 'isr.length < replicas.length ||', replace: '' }],
   },
   {
     name: 'repair/return-at-once',
-    rule: 'B3.34',
+    rule: 'restore-rack-spread',
     breaks: 'Replicas return to a broker that has only just come back.',
     patches: [{ file: planner, find: '&& hasSettled(this.#tracker, nodeId)', replace: '' }],
   },
   {
     name: 'repair/cancel-return',
-    rule: 'B3.34',
+    rule: 'restore-rack-spread',
     breaks: 'A return is cancelled because the old replica is in sync.',
     patches: [{ file: planner, find: 'isReturn ||', replace: '' }],
   },
   {
     name: 'repair/override-operator',
-    rule: 'B3.34',
+    rule: 'restore-rack-spread',
     breaks: "An operator's reassignment is undone for the sake of racks.",
     patches: [
       {

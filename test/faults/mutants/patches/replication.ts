@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const replicationMutants: readonly Mutant[] = [
   {
     name: 'replication/keep-role-during-election',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'A replica keeps working under the old epoch after its election report.',
     patches: [
       {
@@ -21,7 +21,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/report-flush-during-election',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'A follower reports a flush to the old leader after its election report.',
     patches: [
       {
@@ -33,7 +33,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/report-last-record-epoch',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'An election report carries the epoch of the last record, not the verified epoch.',
     patches: [
       {
@@ -47,7 +47,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/verify-epoch-early',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'A replica verifies an epoch before it has stored up to the epoch start.',
     patches: [
       {
@@ -59,7 +59,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/count-unverified-replicas',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'Replicas count towards acknowledgements before they have verified the epoch.',
     patches: [
       {
@@ -81,7 +81,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/shrink-semi-sync-set-early',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'The semi-sync set shrinks before enough remaining members hold the records.',
     patches: [
       {
@@ -93,7 +93,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/ack-without-semi-sync-set',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'Semi-sync writes are acknowledged without a committed semi-sync set.',
     patches: [
       {
@@ -110,7 +110,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/count-proposed-isr-member',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'Semi-sync acknowledgements count a replica that is only proposed for the ISR.',
     patches: [
       {
@@ -132,7 +132,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/ack-while-closing-semi-sync-set',
-    rule: '6.5',
+    rule: 'elections-compare-logs',
     breaks: 'Semi-sync writes are acknowledged while the set is being closed.',
     patches: [
       {
@@ -144,7 +144,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/propose-without-broker-epochs',
-    rule: 'B3.3',
+    rule: 'reject-ineligible-members',
     breaks: 'ISR proposals omit broker epochs, so a restarted broker joins on old progress.',
     patches: [
       {
@@ -156,7 +156,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/join-without-acked-records',
-    rule: 'B3.4',
+    rule: 'join-isr-when-caught-up',
     breaks: 'A follower joins the ISR without records that were acknowledged at semi-sync.',
     patches: [
       {
@@ -168,7 +168,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/join-below-watermark',
-    rule: 'B3.4',
+    rule: 'join-isr-when-caught-up',
     breaks: 'A follower joins the ISR below the high watermark.',
     patches: [
       {
@@ -180,7 +180,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/ignore-maximal-isr',
-    rule: 'B1.1',
+    rule: 'watermark-is-lowest-stored-end',
     breaks: 'The high watermark does not wait for proposed ISR members.',
     patches: [
       {
@@ -192,7 +192,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/advance-watermark-below-min-isr',
-    rule: 'B1.2',
+    rule: 'watermark-needs-min-isr',
     breaks: 'The high watermark advances below min ISR.',
     patches: [
       {
@@ -204,7 +204,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/lower-watermark',
-    rule: 'B1.7',
+    rule: 'watermark-never-decreases',
     breaks: 'The high watermark decreases within an epoch.',
     patches: [
       {
@@ -216,7 +216,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/count-stale-stream',
-    rule: 'B1.3',
+    rule: 'only-current-progress-counts',
     breaks: 'The leader counts reports from an earlier stream or incarnation.',
     patches: [
       {
@@ -228,7 +228,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/ignore-divergence',
-    rule: 'B2.3',
+    rule: 'find-divergence-by-epoch',
     breaks: 'Replication starts although the follower log has diverged.',
     patches: [
       {
@@ -240,7 +240,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/accept-reassigned-follower',
-    rule: 'B3.16',
+    rule: 'add-before-removing',
     breaks: 'A follower joins the ISR with a log that it is about to delete.',
     patches: [
       {
@@ -252,7 +252,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/lead-while-truncating',
-    rule: 'B2.8',
+    rule: 'truncation-is-crash-safe',
     breaks: 'A new leader replicates records that it is still truncating.',
     patches: [
       {
@@ -264,7 +264,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/resume-epoch-after-restart',
-    rule: '6.3',
+    rule: 'truncate-by-epoch',
     breaks: 'A restarted leader resumes its old epoch.',
     patches: [
       {
@@ -276,7 +276,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/abandon-requests-on-step-down',
-    rule: 'B1.11',
+    rule: 'step-down-fails-writes',
     breaks: 'Pending produce requests get no response when the leader steps down.',
     patches: [
       {
@@ -288,7 +288,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/ack-duplicate-immediately',
-    rule: 'B6.2',
+    rule: 'remember-five-batches',
     breaks: 'A duplicate batch is acknowledged before it meets its acks level.',
     patches: [
       {
@@ -301,7 +301,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/reject-before-deduplicating',
-    rule: '6.9',
+    rule: 'idempotent-producers',
     breaks: 'A duplicate batch is rejected as not written.',
     patches: [
       {
@@ -313,7 +313,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/append-below-min-isr',
-    rule: 'B1.6',
+    rule: 'reject-below-min-isr',
     breaks: 'An acks=all batch is appended below min ISR.',
     patches: [
       {
@@ -325,7 +325,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/keep-waiting-below-min-isr',
-    rule: 'B1.6',
+    rule: 'reject-below-min-isr',
     breaks: 'Pending acks=all requests do not fail when the ISR shrinks below min ISR.',
     patches: [
       {
@@ -337,7 +337,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/skip-epoch-history',
-    rule: 'B1.9',
+    rule: 'epoch-before-append',
     breaks: 'Records are appended under an epoch that is missing from the epoch history.',
     patches: [
       {
@@ -349,7 +349,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/truncate-below-watermark',
-    rule: 'B2.7',
+    rule: 'never-truncate-committed',
     breaks: 'A follower truncates below its high watermark instead of halting.',
     patches: [
       {
@@ -361,7 +361,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/apply-stale-metadata',
-    rule: 'B3.5',
+    rule: 'ignore-older-partition-epochs',
     breaks: 'Metadata and controller responses with an older partition epoch are applied.',
     patches: [
       {
@@ -378,7 +378,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/count-leader-stall-as-lag',
-    rule: 'B3.6',
+    rule: 'measuring-lag',
     breaks: 'A stall of the leader counts as follower lag.',
     patches: [
       {
@@ -390,7 +390,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/keep-disconnected-follower',
-    rule: 'B3.6',
+    rule: 'measuring-lag',
     breaks: 'A follower without a replication stream stays in the ISR.',
     patches: [
       {
@@ -407,7 +407,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/ack-without-lease',
-    rule: 'B3.14',
+    rule: 'check-lease-after-stall',
     breaks: 'Writes at acks=leader and acks=none succeed without the broker lease.',
     patches: [
       {
@@ -420,7 +420,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/yield-without-acked-records',
-    rule: 'B3.20',
+    rule: 'isolated-leader-yields',
     breaks: 'A leader yields to a replica that lacks acknowledged records.',
     patches: [
       {
@@ -432,7 +432,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/serve-stale-latest-offset',
-    rule: 'B1.8',
+    rule: 'new-leader-withholds-end',
     breaks: 'A new leader returns a latest offset below one that clients have seen.',
     patches: [
       {
@@ -444,7 +444,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/read-above-watermark',
-    rule: 'B1.10',
+    rule: 'election-commits-nothing',
     breaks: 'Consumers read up to the log end offset.',
     patches: [
       {
@@ -456,7 +456,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/ignore-truncated-position',
-    rule: 'B6.8',
+    rule: 'positions-have-epochs',
     breaks: 'A consumer continues from a position that was truncated.',
     patches: [
       {
@@ -468,7 +468,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/ignore-session-token',
-    rule: '6.10',
+    rule: 'follower-reads',
     breaks: 'A replica serves a read although it is behind the session token.',
     patches: [
       {
@@ -480,7 +480,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/skip-linearizable-wait',
-    rule: '6.7',
+    rule: 'broker-leases',
     breaks: 'A linearizable read misses writes acknowledged above the high watermark.',
     patches: [
       {
@@ -492,7 +492,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'replication/repair-only-from-isr',
-    rule: '6.6',
+    rule: 'replica-eligibility',
     breaks: 'A corrupt leader that is alone in the ISR never yields to an intact ELR member.',
     patches: [
       {

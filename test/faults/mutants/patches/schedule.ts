@@ -7,7 +7,7 @@ const core = 'client/schedule/core/occurrences.ts';
 export const scheduleMutants: readonly Mutant[] = [
   {
     name: 'schedule/job-outside-transaction',
-    rule: 'S83',
+    rule: 'occurrences-at-most-once',
     breaks: 'A job is written apart from the position.',
     patches: [
       {
@@ -20,7 +20,7 @@ export const scheduleMutants: readonly Mutant[] = [
   },
   {
     name: 'schedule/trust-the-lease',
-    rule: 'S83',
+    rule: 'occurrences-at-most-once',
     breaks: 'A new holder neither fences a paused one nor waits for its transaction.',
     patches: [
       { file: writer, find: 'transactionalId: settings.id,', replace: '' },
@@ -31,13 +31,13 @@ export const scheduleMutants: readonly Mutant[] = [
   },
   {
     name: 'schedule/follow-clock-back',
-    rule: 'S83',
+    rule: 'occurrences-at-most-once',
     breaks: 'A holder whose clock is behind moves the position back.',
     patches: [{ file: core, find: 'Math.max(stored.afterMs,', replace: 'Math.max(0,' }],
   },
   {
     name: 'schedule/read-aborted-position',
-    rule: 'S84',
+    rule: 'skip-only-late-occurrences',
     breaks: 'A new holder believes the position of an aborted occurrence.',
     patches: [
       { file: writer, find: 'follow: false,', replace: "follow: false, isolation: 'uncommitted'," },
@@ -45,7 +45,7 @@ export const scheduleMutants: readonly Mutant[] = [
   },
   {
     name: 'schedule/resume-from-now',
-    rule: 'S84',
+    rule: 'skip-only-late-occurrences',
     breaks: 'The occurrences during a takeover are lost.',
     patches: [{ file: core, find: 'Math.min(nowMs, stored.nextMs - 1)', replace: 'nowMs' }],
   },

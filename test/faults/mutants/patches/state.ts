@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const stateMutants: readonly Mutant[] = [
   {
     name: 'state/unlimited-growth',
-    rule: 'S66',
+    rule: 'state-quotas-hold',
     breaks: 'A principal adds state beyond its quota.',
     patches: [
       { file: 'proto/metadata/state-pool.ts', find: 'bytes <= limitBytes', replace: 'true' },
@@ -12,7 +12,7 @@ export const stateMutants: readonly Mutant[] = [
   },
   {
     name: 'state/unlimited-assignment',
-    rule: 'S66',
+    rule: 'state-quotas-hold',
     breaks: "A growing topic enlarges a group beyond its owner's quota.",
     patches: [
       {
@@ -24,7 +24,7 @@ export const stateMutants: readonly Mutant[] = [
   },
   {
     name: 'state/refuse-updates',
-    rule: 'S67',
+    rule: 'quotas-never-block-cleanup',
     breaks: 'A principal over its quota cannot update what it has.',
     patches: [
       { file: 'proto/metadata/state-pool.ts', find: 'addedBytes <= 0', replace: 'addedBytes < 0' },
@@ -32,7 +32,7 @@ export const stateMutants: readonly Mutant[] = [
   },
   {
     name: 'state/refuse-stored-queue-partitions',
-    rule: 'S67',
+    rule: 'quotas-never-block-cleanup',
     breaks: "A new leader needs room for a queue's existing partitions.",
     patches: [
       {
@@ -44,7 +44,7 @@ export const stateMutants: readonly Mutant[] = [
   },
   {
     name: 'state/forget-group-owner',
-    rule: 'S68',
+    rule: 'state-keeps-its-owner',
     breaks: 'A group loses its owner when its coordinator reloads.',
     patches: [
       {

@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const storageMutants: readonly Mutant[] = [
   {
     name: 'storage/keep-truncated-epochs',
-    rule: 'B2.6',
+    rule: 'truncation-trims-state',
     breaks: 'Truncation leaves the epoch history unchanged.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/keep-truncated-producers',
-    rule: 'B2.6',
+    rule: 'truncation-trims-state',
     breaks: 'Truncation leaves the in-memory producer state unchanged.',
     patches: [
       {
@@ -28,7 +28,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/keep-truncated-snapshots',
-    rule: 'B2.6',
+    rule: 'truncation-trims-state',
     breaks: 'Truncation keeps producer snapshots above the new log end offset.',
     patches: [
       {
@@ -40,7 +40,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/truncate-without-intent',
-    rule: 'B2.8',
+    rule: 'truncation-is-crash-safe',
     breaks: 'Files are truncated before the intent to truncate is durable.',
     patches: [
       {
@@ -57,7 +57,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/abandon-interrupted-truncation',
-    rule: 'B2.8',
+    rule: 'truncation-is-crash-safe',
     breaks: 'Recovery does not finish a truncation that a crash interrupted.',
     patches: [
       {
@@ -69,7 +69,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/delete-above-watermark',
-    rule: 'B2.11',
+    rule: 'retention-and-resets',
     breaks: 'Retention deletes records above the high watermark.',
     patches: [
       {
@@ -86,7 +86,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/compact-above-watermark',
-    rule: 'B2.11',
+    rule: 'retention-and-resets',
     breaks: 'Compaction processes records above the high watermark.',
     patches: [
       {
@@ -98,7 +98,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/ignore-verified-end',
-    rule: '6.6',
+    rule: 'replica-eligibility',
     breaks: 'A log that lost verified records is not marked as damaged.',
     patches: [
       {
@@ -110,7 +110,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/treat-corruption-as-torn-write',
-    rule: 'B4.15',
+    rule: 'torn-tail-or-corruption',
     breaks: 'Corruption that is followed by valid batches is treated as a torn write.',
     patches: [
       {
@@ -122,7 +122,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/truncate-before-marking-damage',
-    rule: 'B4.15',
+    rule: 'torn-tail-or-corruption',
     breaks: 'Recovery truncates corrupt bytes before it has recorded the damage.',
     patches: [
       {
@@ -134,7 +134,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/ignore-short-write',
-    rule: 'B5.1',
+    rule: 'write-fully-before-flush',
     breaks: 'A short write is treated as complete.',
     patches: [
       {
@@ -146,7 +146,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/skip-segment-sync',
-    rule: 'S24',
+    rule: 'flush-before-send',
     breaks: 'Written bytes count as stored without a sync of the segment file.',
     patches: [
       {
@@ -158,7 +158,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/skip-journal-sync',
-    rule: 'S24',
+    rule: 'flush-before-send',
     breaks: 'Journalled bytes count as stored without a sync of the journal.',
     patches: [
       {
@@ -170,7 +170,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/skip-directory-sync',
-    rule: 'B5.1',
+    rule: 'write-fully-before-flush',
     breaks: 'A new segment counts as flushed before its directory entry is.',
     patches: [
       {
@@ -182,7 +182,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/retry-failed-flush',
-    rule: 'B5.2',
+    rule: 'failed-flush-is-fatal',
     breaks: 'A failed flush is retried.',
     patches: [
       {
@@ -194,7 +194,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/trust-page-cache',
-    rule: 'B5.2',
+    rule: 'failed-flush-is-fatal',
     breaks: 'Recovery does not rewrite pages whose flush may have failed.',
     patches: [
       {
@@ -206,7 +206,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/skip-free-space-check',
-    rule: 'B5.3',
+    rule: 'disk-reserve',
     breaks: 'Appends are accepted although the disk is full.',
     patches: [
       {
@@ -218,7 +218,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/keep-partial-write',
-    rule: 'B5.3',
+    rule: 'disk-reserve',
     breaks: 'The bytes of a failed write stay in the segment.',
     patches: [
       {
@@ -230,7 +230,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/skip-read-checksums',
-    rule: 'B5.4',
+    rule: 'verify-every-batch',
     breaks: 'Batches are served from disk without verifying their checksums.',
     patches: [
       {
@@ -242,7 +242,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/skip-read-offset-check',
-    rule: 'B5.8',
+    rule: 'detect-misplaced-batches',
     breaks: 'A batch is served although its offset does not continue the log.',
     patches: [
       {
@@ -254,7 +254,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/verify-last-segment-only',
-    rule: 'B5.5',
+    rule: 'recover-from-checkpoint',
     breaks: 'Recovery verifies checksums only in the last segment.',
     patches: [
       {
@@ -266,7 +266,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/checkpoint-without-flush',
-    rule: 'B5.5',
+    rule: 'recover-from-checkpoint',
     breaks: 'The checkpoint end advances over unflushed bytes.',
     patches: [
       {
@@ -278,7 +278,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/skip-recovery-sync',
-    rule: 'B5.5',
+    rule: 'recover-from-checkpoint',
     breaks: 'Recovered bytes count as stored without a sync.',
     patches: [
       {
@@ -290,7 +290,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/reuse-torn-journal-sequence',
-    rule: 'B5.5',
+    rule: 'recover-from-checkpoint',
     breaks: 'The sequence number of a torn journal block is reused.',
     patches: [
       {
@@ -302,7 +302,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/free-journal-file-early',
-    rule: 'B5.5',
+    rule: 'recover-from-checkpoint',
     breaks: 'A journal file is reused before its logs are flushed.',
     patches: [
       {
@@ -314,7 +314,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/keep-journal-floor',
-    rule: 'B5.5',
+    rule: 'recover-from-checkpoint',
     breaks: 'Journal blocks are overwritten while recovery still expects them.',
     patches: [
       {
@@ -326,7 +326,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/ignore-journal-fence',
-    rule: 'B5.5',
+    rule: 'recover-from-checkpoint',
     breaks: 'Recovery redoes journal blocks of a truncated or deleted log.',
     patches: [
       {
@@ -338,7 +338,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/journal-idle-log',
-    rule: 'B5.5',
+    rule: 'recover-from-checkpoint',
     breaks: 'A log that is marked idle writes to the journal, where recovery skips it.',
     patches: [
       {
@@ -350,7 +350,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/overwrite-file-in-place',
-    rule: 'B5.6',
+    rule: 'atomic-small-files',
     breaks: 'Small metadata files are overwritten in place instead of replaced atomically.',
     patches: [
       {
@@ -367,7 +367,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/ignore-hung-disk',
-    rule: 'B5.9',
+    rule: 'hung-flush-is-fatal',
     breaks: 'A node waits forever for a disk that does not respond.',
     patches: [
       { file: 'broker/storage/log-context.ts', find: 'onDead: (ms) => {', replace: '$& return;' },
@@ -375,7 +375,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/remember-one-batch',
-    rule: 'B6.2',
+    rule: 'remember-five-batches',
     breaks: 'Only the last batch of a producer is remembered for deduplication.',
     patches: [
       {
@@ -387,7 +387,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/accept-sequence-gap',
-    rule: 'B6.3',
+    rule: 'reject-sequence-gaps',
     breaks: 'A batch with an out-of-order sequence is appended.',
     patches: [
       {
@@ -400,7 +400,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/accept-fenced-producer',
-    rule: 'B6.3',
+    rule: 'reject-sequence-gaps',
     breaks: 'A batch from an earlier producer epoch is appended.',
     patches: [
       {
@@ -412,7 +412,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/accept-unknown-producer',
-    rule: 'B6.3',
+    rule: 'reject-sequence-gaps',
     breaks: 'An unknown producer starts at a sequence other than 0.',
     patches: [
       {
@@ -424,7 +424,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'producer-memory/forget-released',
-    rule: 'B6.10',
+    rule: 'memory-changes-no-verdict',
     breaks: 'A producer whose bytes were released counts as new.',
     patches: [
       {
@@ -436,7 +436,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'producer-memory/forget-without-filter',
-    rule: 'B6.10',
+    rule: 'memory-changes-no-verdict',
     breaks: 'A log that has given up its filter knows no saved producer.',
     patches: [
       {
@@ -448,7 +448,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'producer-memory/keep-superseded-entry',
-    rule: 'B6.10',
+    rule: 'memory-changes-no-verdict',
     breaks: 'A producer that returns from the snapshot counts twice, so another is evicted early.',
     patches: [
       {
@@ -460,7 +460,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'producer-memory/release-before-commit',
-    rule: 'B6.10',
+    rule: 'memory-changes-no-verdict',
     breaks: 'Producers are released although their snapshot is not in the store yet.',
     patches: [
       {
@@ -473,7 +473,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/skip-producer-replay',
-    rule: 'B6.4',
+    rule: 'producer-state-follows-log',
     breaks: 'Producer state omits the batches after its last snapshot.',
     patches: [
       {
@@ -485,7 +485,7 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: 'storage/forget-producers-on-retention',
-    rule: 'B6.4',
+    rule: 'producer-state-follows-log',
     breaks: 'Producers are forgotten when their batches are deleted.',
     patches: [
       {

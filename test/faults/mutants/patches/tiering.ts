@@ -8,7 +8,7 @@ const bucket = 'broker/tiering/partition-bucket.ts';
 export const tieringMutants: readonly Mutant[] = [
   {
     name: 'tiering/delete-before-upload',
-    rule: 'S37',
+    rule: 'local-or-in-manifest',
     breaks: 'Local retention deletes records that are not in the manifest.',
     patches: [
       {
@@ -20,7 +20,7 @@ export const tieringMutants: readonly Mutant[] = [
   },
   {
     name: 'tiering/overwrite-manifest',
-    rule: 'S38',
+    rule: 'manifest-is-contiguous',
     breaks: 'A manifest is written unconditionally, so a late write replaces a newer one.',
     patches: [
       { file: bucket, find: 'ifVersion: replaces ?? null', replace: 'ifVersion: undefined' },
@@ -28,13 +28,13 @@ export const tieringMutants: readonly Mutant[] = [
   },
   {
     name: 'tiering/remove-newer-object',
-    rule: 'S39',
+    rule: 'listed-objects-never-change',
     breaks: 'An object counts as an orphan although a later manifest may list it.',
     patches: [{ file: policy, find: 'objectSequence <= manifest.sequence', replace: 'true' }],
   },
   {
     name: 'tiering/list-before-storing',
-    rule: 'S40',
+    rule: 'bucket-holds-a-prefix',
     breaks: 'The manifest lists an object whose upload has not finished.',
     patches: [
       {
@@ -46,20 +46,20 @@ export const tieringMutants: readonly Mutant[] = [
   },
   {
     name: 'tiering/trust-epochs-after-fork',
-    rule: 'S38',
+    rule: 'manifest-is-contiguous',
     breaks:
       "A new leader takes the other side's uploaded records for its own, because the epochs match.",
     patches: [{ file: roles, find: '!lastBatchDiffers && ', replace: '' }],
   },
   {
     name: 'tiering/restart-without-copy',
-    rule: 'S101',
+    rule: 'chosen-history-is-complete',
     breaks: 'A leader whose log contradicts the bucket discards it without a copy.',
     patches: [{ file: roles, find: 'if (log.end > log.start)', replace: 'if (false)' }],
   },
   {
     name: 'tiering/keep-orphans',
-    rule: 'L13',
+    rule: 'bucket-catches-up',
     breaks: 'The objects of failed uploads are never removed.',
     patches: [{ file: policy, find: 'objectSequence <= manifest.sequence', replace: 'false' }],
   },

@@ -3,7 +3,7 @@ import type { Mutant } from '../patch.ts';
 export const transactionMutants: readonly Mutant[] = [
   {
     name: 'transaction/accept-late-end',
-    rule: 'S27',
+    rule: 'one-outcome-per-transaction',
     breaks: "A delayed EndTxn ends the producer's next transaction (KAFKA-17754).",
     patches: [
       {
@@ -15,7 +15,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/read-open-transaction',
-    rule: 'S28',
+    rule: 'committed-reads-are-exact',
     breaks: 'A committed read continues up to the high watermark.',
     patches: [
       {
@@ -27,7 +27,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/compact-by-aborted-keys',
-    rule: 'S28',
+    rule: 'committed-reads-are-exact',
     breaks: 'Compaction lets an aborted record supersede a committed one.',
     patches: [
       {
@@ -39,7 +39,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/stable-before-replicated',
-    rule: 'S29',
+    rule: 'stable-offset-matches-log',
     breaks: 'The LSO passes a transaction whose marker is above the high watermark.',
     patches: [
       {
@@ -51,7 +51,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/forget-aborts-at-checkpoint',
-    rule: 'S28',
+    rule: 'committed-reads-are-exact',
     breaks: 'A producer snapshot is saved without the aborts below it.',
     patches: [
       {
@@ -63,7 +63,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/drop-committed-offsets',
-    rule: 'S30',
+    rule: 'transform-exactly-once',
     breaks: 'A transaction commits its output without its offsets.',
     patches: [
       {
@@ -75,7 +75,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/never-time-out',
-    rule: 'L11',
+    rule: 'transactions-never-hang',
     breaks: 'The transaction of a crashed producer stays open.',
     patches: [
       {
@@ -87,7 +87,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/acknowledge-unrecorded-write',
-    rule: 'S110',
+    rule: 'ack-after-participant-commit',
     breaks: 'A write is acknowledged before the coordinator has recorded its partition.',
     patches: [
       {
@@ -99,7 +99,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/acknowledge-unrecorded-offsets',
-    rule: 'S110',
+    rule: 'ack-after-participant-commit',
     breaks: 'Offsets are acknowledged before the coordinator has recorded their group.',
     patches: [
       {
@@ -111,7 +111,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/acknowledge-inherited-write',
-    rule: 'S110',
+    rule: 'ack-after-participant-commit',
     breaks: 'A new leader assumes that the partition of a duplicate was recorded.',
     patches: [
       {
@@ -123,7 +123,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/acknowledge-aborted-write',
-    rule: 'S110',
+    rule: 'ack-after-participant-commit',
     breaks: 'A write is acknowledged although it was aborted while it was unrecorded.',
     patches: [
       {
@@ -135,7 +135,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/marker-passes-marker',
-    rule: 'S111',
+    rule: 'markers-stay-in-order',
     breaks: 'A marker ends the writes of an earlier transaction.',
     patches: [
       {
@@ -147,7 +147,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/write-passes-marker',
-    rule: 'S111',
+    rule: 'markers-stay-in-order',
     breaks: 'A write joins the unresolved writes of an earlier transaction.',
     patches: [
       {
@@ -159,7 +159,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/forget-earlier-transaction',
-    rule: 'S111',
+    rule: 'markers-stay-in-order',
     breaks: "The next transaction's record drops the markers that are outstanding.",
     patches: [
       {
@@ -171,7 +171,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/ignore-unreplicated-marker',
-    rule: 'S111',
+    rule: 'markers-stay-in-order',
     breaks: 'A repeated marker is acknowledged while only the leader has the first copy.',
     patches: [
       {
@@ -183,7 +183,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/overlap-in-one-epoch',
-    rule: 'S111',
+    rule: 'markers-stay-in-order',
     breaks: 'A TV1 transaction opens before the previous one has finished.',
     patches: [
       {
@@ -195,7 +195,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/trust-deposed-coordinator',
-    rule: 'S112',
+    rule: 'admit-only-before-markers',
     breaks: "A deposed coordinator admits a write after its successor's marker.",
     patches: [
       {
@@ -207,7 +207,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/ignore-failed-verification',
-    rule: 'L11',
+    rule: 'transactions-never-hang',
     breaks: 'A write whose verification has failed blocks readers until the next regular sweep.',
     patches: [
       {
@@ -219,7 +219,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'transaction/wait-for-inherited-write',
-    rule: 'L11',
+    rule: 'transactions-never-hang',
     breaks: 'A new leader treats an unrecorded write like that of a healthy transaction.',
     patches: [
       {
@@ -231,7 +231,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'idle-ids/keep-first-state',
-    rule: 'S113',
+    rule: 'idle-ids-keep-state',
     breaks: 'An idle ID returns to the state with which it was created.',
     patches: [
       {
@@ -243,7 +243,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'idle-ids/forget-connection',
-    rule: 'S113',
+    rule: 'idle-ids-keep-state',
     breaks: "An ID forgets its producer's newest connection when it becomes idle.",
     patches: [
       {
@@ -255,7 +255,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'idle-ids/expire-early',
-    rule: 'S113',
+    rule: 'idle-ids-keep-state',
     breaks: 'An idle ID loses the time of its last update.',
     patches: [
       {

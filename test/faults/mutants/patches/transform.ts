@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const transformMutants: readonly Mutant[] = [
   {
     name: 'transform/commit-unfinished-output',
-    rule: 'S85',
+    rule: 'transform-commits-one-attempt',
     breaks: 'The output of a failed attempt is committed.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const transformMutants: readonly Mutant[] = [
   },
   {
     name: 'transform/commit-output-ahead',
-    rule: 'S85',
+    rule: 'transform-commits-one-attempt',
     breaks: 'Output is committed without its offset, behind a record that failed.',
     patches: [
       {
@@ -28,7 +28,7 @@ export const transformMutants: readonly Mutant[] = [
   },
   {
     name: 'transform/retry-after-output',
-    rule: 'S85',
+    rule: 'transform-commits-one-attempt',
     breaks: 'A retry shares a transaction with the output of the failed attempt.',
     patches: [
       {
@@ -40,7 +40,7 @@ export const transformMutants: readonly Mutant[] = [
   },
   {
     name: 'transform/accept-late-send',
-    rule: 'S85',
+    rule: 'transform-commits-one-attempt',
     breaks: 'A failed attempt can still send.',
     patches: [
       {
@@ -52,7 +52,7 @@ export const transformMutants: readonly Mutant[] = [
   },
   {
     name: 'transform/blame-whole-batch',
-    rule: 'S85',
+    rule: 'transform-commits-one-attempt',
     breaks: 'Records are dead-lettered because their output shared a batch with an invalid one.',
     patches: [
       {

@@ -54,7 +54,7 @@ async function runAttacks(): Promise<void> {
   await Promise.all([badMessages(), resets(), frames(), portScans(), floodedLink()]);
 }
 
-/** F1 to F3, F6, F11: bombs, garbage, and requests that never end. */
+/** Bombs, garbage, and requests that never end. */
 async function badMessages(): Promise<void> {
   const raw = new RawClient(fixture.port);
   await Promise.all([
@@ -70,7 +70,7 @@ async function badMessages(): Promise<void> {
   await raw.close();
 }
 
-/** Rapid stream resets (F8). */
+/** Rapid stream resets (rule rapid-resets). */
 async function resets(): Promise<void> {
   const raw = new RawClient(fixture.port);
   for (let index = 0; index < 2_000 && !raw.session.destroyed; index++) {
@@ -80,7 +80,7 @@ async function resets(): Promise<void> {
   await raw.close();
 }
 
-/** Invalid HTTP/2 frames (F9). */
+/** Invalid HTTP/2 frames (rule invalid-frames). */
 async function frames(): Promise<void> {
   const begin = h2Frame({ type: frameTypes.headers, stream: 1 }, headerBlock(chat.path));
   const more = h2Frame({ type: frameTypes.continuation, stream: 1 }, Buffer.of(0, 1, 97, 1, 98));

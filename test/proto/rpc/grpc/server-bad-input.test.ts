@@ -1,4 +1,4 @@
-/** Malformed and hostile input at the gRPC and HTTP/2 layers (rules F1 to F12). */
+/** Malformed and hostile input at the gRPC and HTTP/2 layers (see docs/reference/bad-input.md). */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';

@@ -1,4 +1,4 @@
-/** Floods of tiny messages on many streams (rules F1, F6 and F35). */
+/** Floods of tiny messages on many streams (rules oversized-messages, stalled-clients and call-floods). */
 import { once } from 'node:events';
 import { constants } from 'node:http2';
 import { connect, type Socket } from 'node:net';

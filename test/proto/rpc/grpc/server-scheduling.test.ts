@@ -1,4 +1,4 @@
-/** Fair sharing of event-loop time when many slow messages arrive at once (rule F29). */
+/** Fair sharing of event-loop time when many slow messages arrive at once (rule fair-event-loop). */
 import { once } from 'node:events';
 import { constants } from 'node:http2';
 import { afterEach, describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-/** The rules of connection limits (S72), for the unit tests and the mutants. */
+/** The rules of connection limits (rule connections-are-shared-fairly), for the unit tests and the mutants. */
 import { deepStrictEqual, ok } from 'node:assert';
 import { EventEmitter } from 'node:events';
 import { limits } from '../../../../proto/model/limits/limits.ts';
@@ -52,13 +52,19 @@ export const connectionRules: Record<string, () => void | Promise<void>> = {
     const [member, slow] = [dial('a'), dial('z')];
     member.signIn('hr');
     deepStrictEqual(countOpen(flood('abcd')), 16);
-    ok(member.isOpen && slow.signIn('admin'), "S72 a flood closed another client's connection");
+    ok(
+      member.isOpen && slow.signIn('admin'),
+      "rule connections-are-shared-fairly: a flood closed another client's connection",
+    );
   },
 
   'a client can sign in from the address of a flood'() {
     const { dial, flood } = listen();
     deepStrictEqual(countOpen(flood('a')), 9);
-    ok(dial('a').signIn('admin'), 'S72 connections without credentials shut out a client');
+    ok(
+      dial('a').signIn('admin'),
+      'rule connections-are-shared-fairly: connections without credentials shut out a client',
+    );
   },
 
   'a principal may fill a listener or an address, but yields half to another'() {
@@ -74,7 +80,7 @@ export const connectionRules: Record<string, () => void | Promise<void>> = {
       deepStrictEqual(
         [shop, hr, again].map(countOpen),
         [limit / 2, limit / 2, 0],
-        'S72 principals did not get equal shares',
+        'rule connections-are-shared-fairly: principals did not get equal shares',
       );
     }
   },
@@ -84,7 +90,11 @@ export const connectionRules: Record<string, () => void | Promise<void>> = {
     const first = flood('a', (socket) => socket.signIn('anonymous'));
     deepStrictEqual(countOpen(first), 16);
     const second = flood('b', (socket) => socket.signIn('anonymous'));
-    deepStrictEqual([first, second].map(countOpen), [8, 8], 'S72 one address shut out another');
+    deepStrictEqual(
+      [first, second].map(countOpen),
+      [8, 8],
+      'rule connections-are-shared-fairly: one address shut out another',
+    );
   },
 
   'an address has room for 1,024 connections to sign in, and for another with each that does'() {
@@ -104,7 +114,7 @@ export const connectionRules: Record<string, () => void | Promise<void>> = {
     deepStrictEqual(
       [silent.isOpen, late.isOpen],
       [false, true],
-      'S72 the deadline was not applied',
+      'rule connections-are-shared-fairly: the deadline was not applied',
     );
   },
 };

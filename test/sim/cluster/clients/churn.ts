@@ -1,6 +1,6 @@
 /**
  * Repeatedly deletes and recreates a topic while the same client writes to it. Records sent to one
- * incarnation must not appear in a later one (rule 6.2), and the last incarnation must keep its
+ * incarnation must not appear in a later one (rule fencing-epochs), and the last incarnation must keep its
  * acknowledged records. Records sent in between may land in either, or in neither.
  */
 import { HighwaterError } from '../../../../proto/model/errors.ts';

@@ -1,8 +1,8 @@
 /**
  * Tails a topic from the beginning with the production client. Checks that it sees only committed
- * records (S17), in order and without gaps, and that all readers see the same value at an offset
- * (S16). If an unclean election loses records it has read, the read must fail instead of continuing
- * in the new history.
+ * records (rule read-records-stay-readable), in order and without gaps, and that all readers see the same
+ * value at an offset (rule read-records-stay-readable). If an unclean election loses records it has read,
+ * the read must fail instead of continuing in the new history.
  */
 
 import { openClient } from '../../../../client/client.ts';

@@ -73,10 +73,16 @@ export class ClientWorker {
     const { world } = this.#cluster;
     const job = this.#held.get(offset);
     if (job === undefined)
-      return world.fail('S122', `offset ${offset} was started after it was given back`);
+      return world.fail(
+        'rule workers-return-waiting-jobs',
+        `offset ${offset} was started after it was given back`,
+      );
     const waitedMs = world.time.now() - job.receivedAtMs;
     if (waitedMs > maxWaitMs)
-      world.fail('S122', `offset ${offset} was kept from other workers for ${waitedMs} ms`);
+      world.fail(
+        'rule workers-return-waiting-jobs',
+        `offset ${offset} was kept from other workers for ${waitedMs} ms`,
+      );
   }
 
   #onReceive({ delivery, maxRecords, prefetch = 0 }: ReceiveRequest): ReturnType<WorkObserver> {
@@ -92,7 +98,7 @@ export class ClientWorker {
         this.#held.set(job.offset, held);
       }
       if (result.value.partitions[0]?.isSuspect && jobs.length > maxRecords - prefetch)
-        world.fail('S121', 'a suspect was prefetched');
+        world.fail('rule prefetch-uses-no-attempts', 'a suspect was prefetched');
     };
   }
 

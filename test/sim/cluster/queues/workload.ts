@@ -148,7 +148,7 @@ export class SimQueues {
       }))
     )
       throw new Violation(
-        'L12',
+        'rule queues-finish-every-job',
         `the queue did not finish its records: ${JSON.stringify(stats())}`,
       );
     const deadIds = new Set<number>();
@@ -330,10 +330,16 @@ export class SimQueues {
     const refused = await worker.acknowledge(renewals);
     for (const job of jobs) {
       if (forgeries.some((ranges) => refusalOf(ranges, job) === undefined))
-        world.fail('S74', `offset ${job.offset} was renewed by the wrong worker or delivery`);
+        world.fail(
+          'rule only-holder-reclaims',
+          `offset ${job.offset} was renewed by the wrong worker or delivery`,
+        );
       const refusal = refusalOf(refused, job);
       if (refusal === 'RECORD_NOT_ACQUIRED' && world.time.now() < job.heldUntilMs)
-        world.fail('S73', `the holder of offset ${job.offset} could not reclaim it`);
+        world.fail(
+          'rule store-deliveries-first',
+          `the holder of offset ${job.offset} could not reclaim it`,
+        );
       if (refusal === undefined && worker.nodeId !== previous)
         world.reach('job reclaimed from a new leader');
     }

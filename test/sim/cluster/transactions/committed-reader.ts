@@ -1,4 +1,7 @@
-/** Reads one partition with committed isolation, over either protocol, and checks each record (S28). */
+/**
+ * Reads one partition with committed isolation, over either protocol, and checks each record
+ * (rule committed-reads-are-exact).
+ */
 
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import { fetchApi } from '../../../../proto/kafka/messages/records.ts';
@@ -112,7 +115,8 @@ export class CommittedReader {
   #onRecord(source: string, offset: number, value: string | null): void {
     const { world } = this.#stage.cluster;
     const problem = this.#options.history.checkRead(this.#next, offset, value);
-    if (problem !== undefined) world.fail('S28', `${source} reader: ${problem}`);
+    if (problem !== undefined)
+      world.fail('rule committed-reads-are-exact', `${source} reader: ${problem}`);
     world.reach(`committed read: ${source}`);
     this.#next = offset + 1;
   }

@@ -16,7 +16,7 @@ const pollIntervalMs = 50;
 
 export class TransactionWorkload {
   readonly #stage: TransactionStage;
-  /** Undefined if the run's faults may lose committed records. Only L11 is checked then. */
+  /** Undefined if the run's faults may lose committed records. Only rule transactions-never-hang is checked then. */
   readonly #checker: TransactionChecker | undefined;
   readonly #readers: readonly CommittedReader[];
   #isProducing = true;
@@ -59,19 +59,28 @@ export class TransactionWorkload {
     const { cluster, ledger } = this.#stage;
     const { events, copies } = transactionTopics;
     const checker = this.#checker;
-    await this.#expect('L3', 'every transaction call returns', () => !this.#isProducing);
-    await this.#expect('L11', 'every LSO reaches the high watermark', () => this.#isStable());
+    await this.#expect(
+      'rule sends-get-responses',
+      'every transaction call returns',
+      () => !this.#isProducing,
+    );
+    await this.#expect('rule transactions-never-hang', 'every LSO reaches the high watermark', () =>
+      this.#isStable(),
+    );
     if (checker === undefined) return;
     if (cluster.world.reached.has('transaction-resolved'))
-      throw new Violation('L11', 'a transaction hung although no data was lost');
+      throw new Violation(
+        'rule transactions-never-hang',
+        'a transaction hung although no data was lost',
+      );
     checker.auditOutcomes(ledger);
     await this.#expect(
-      'S30',
+      'rule transform-exactly-once',
       'every input is transformed',
       () => this.#isStable() && checker.isTransformed(events, copies, copyOf),
     );
     checker.auditTransform(events, copies, copyOf);
-    await this.#expect('S28', 'every committed record is read', () =>
+    await this.#expect('rule committed-reads-are-exact', 'every committed record is read', () =>
       this.#readers.every((reader) => reader.isCaughtUp),
     );
   }

@@ -1,5 +1,5 @@
 /**
- * Checks S41 under faults. An operator keeps changing the ACLs of a tenant, who reads, writes and
+ * Checks rule acls-are-enforced under faults. An operator keeps changing the ACLs of a tenant, who reads, writes and
  * watches the metadata on every broker. Each response must agree with the ACLs that its broker had
  * applied, which differ between brokers that lag, restart or are cut off.
  */
@@ -58,7 +58,7 @@ export class SimAcls {
       const channel = connector.connect(`${node.host}:9092`, 'probe');
       const probe = new TenantProbe(cluster, node, channel, topic);
       const random = world.random.fork(`acls ${node.id}`);
-      world.watch({ name: 'S41', check: () => probe.observe() });
+      world.watch({ name: 'rule acls-are-enforced', check: () => probe.observe() });
       const steps = [
         () => changeAcls(channel, random, topic.name),
         () => probe.write(),
@@ -235,7 +235,7 @@ class TenantProbe {
     world.reach(situation);
     if (!isJustified)
       world.fail(
-        'S41',
+        'rule acls-are-enforced',
         `${situation} on node ${this.#node.id}, against the ACLs that the node had applied`,
       );
   }

@@ -1,9 +1,9 @@
 /**
  * The `--delayed` variant delays messages between nodes during constant leadership transfers and
  * reassignments. Sessions outlast every delay, so all leader changes are planned and `acks=leader`
- * writes must survive them (rules 6.5, B3.20). Half of the runs add controlled shutdowns, one node
- * at a time. Followers then stay in the ISR despite the delays, so only a shutdown that times out
- * may lose such writes.
+ * writes must survive them (rules elections-compare-logs and isolated-leader-yields). Half of the runs add
+ * controlled shutdowns, one node at a time. Followers then stay in the ISR despite the delays, so only a
+ * shutdown that times out may lose such writes.
  */
 import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import type { SimCluster } from '../sim-cluster.ts';

@@ -31,7 +31,8 @@ import { withSmallCoordinators } from './small-coordinators.ts';
 const auditMs = 120_000;
 
 export function withLocks(swarm: ClusterSwarm, random: SeededRandom): ClusterSwarm {
-  // S34 to S36 assume that committed records survive.
+  // Rules lock-grants-are-linearizable, lock-tokens-never-fall and fence-stops-older-tokens assume that
+  // committed records survive.
   const losesRecords =
     swarm.isOverBudget || swarm.unclean !== undefined || swarm.forgetsMs !== undefined;
   if (losesRecords) return swarm;

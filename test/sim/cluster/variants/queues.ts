@@ -45,7 +45,8 @@ export function jobsConfig({ tiering }: ClusterSwarm): Record<string, string> {
 }
 
 export function withQueues(swarm: ClusterSwarm, random: SeededRandom): ClusterSwarm {
-  // S31 to S33 assume that committed records survive.
+  // Rules finished-jobs-never-return, no-job-is-skipped and jobs-on-time-and-in-order assume that committed
+  // records survive.
   if (swarm.isOverBudget || swarm.unclean !== undefined || swarm.forgetsMs !== undefined)
     return swarm;
   return {

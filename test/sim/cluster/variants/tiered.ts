@@ -106,7 +106,7 @@ export class SimTiering {
       await time.complete(this.#releaseHeldPoints(), settleMs);
       const unfinished = this.#checker.findUnfinished();
       if (unfinished === undefined) break;
-      if (time.now() > deadlineMs) throw new Violation('L13', unfinished);
+      if (time.now() > deadlineMs) throw new Violation('rule bucket-catches-up', unfinished);
     }
     // The audit does not retry, so let followers reload their manifests and forget failed reads.
     await time.advance(1_300);

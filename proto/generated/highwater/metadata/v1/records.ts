@@ -167,7 +167,7 @@ export const ClusterFormed = {
   },
 };
 
-/** A quorum member. The same node with a new storage ID is a different voter (rule B4.9). */
+/** A quorum member. The same node with a new storage ID is a different voter (rule voter-includes-storage-id). */
 export interface Voter {
   readonly nodeId: NodeId;
   readonly storageId: StorageId;
@@ -320,8 +320,8 @@ export const VotersChanged = {
 /** Registers a new incarnation of a broker, which starts out fenced. */
 export interface BrokerRegistered {
   readonly nodeId: NodeId;
-  /** 0 means the revision of this record, which makes epochs unique and increasing (rule
-   * B3.9). */
+  /** 0 means the revision of this record, which makes epochs unique and increasing
+   * (rule broker-epochs-increase). */
   readonly brokerEpoch: BrokerEpoch;
   readonly incarnationId: IncarnationId;
   readonly storageId: StorageId;
@@ -479,7 +479,7 @@ export const BrokerFenced = {
   },
 };
 
-/** The broker has applied its registration and persisted its epoch (rule B3.12). */
+/** The broker has applied its registration and persisted its epoch (rule unfence-when-caught-up). */
 export interface BrokerUnfenced {
   readonly nodeId: NodeId;
   readonly brokerEpoch: BrokerEpoch;
@@ -655,7 +655,7 @@ export const Degradation = {
 };
 
 /** The broker has persisted this storage stamp. If it later registers with an older one, its
- * directory was rolled back and its replicas are suspect (rule B3.10). */
+ * directory was rolled back and its replicas are suspect (rule mark-suspects-first). */
 export interface BrokerStamped {
   readonly nodeId: NodeId;
   readonly brokerEpoch: BrokerEpoch;
@@ -928,7 +928,7 @@ export const PartitionChanged = {
 };
 
 /** Starts an election: increments the leader epoch and clears the leader. A replica that applies
- * this accepts nothing more from earlier epochs (rule 6.5). */
+ * this accepts nothing more from earlier epochs (rule elections-compare-logs). */
 export interface ElectionStarted {
   readonly topicId: TopicId;
   readonly state?: PartitionState | undefined;
@@ -1132,7 +1132,7 @@ export const PartitionState = {
   },
 };
 
-/** A block of producer ids, never given out again (rule B6.1). */
+/** A block of producer ids, never given out again (rule producer-ids-never-reused). */
 export interface ProducerIdsAllocated {
   /** Absent in a snapshot, where all blocks so far are one. */
   readonly nodeId?: NodeId | undefined;
@@ -1171,7 +1171,7 @@ export const ProducerIdsAllocated = {
   },
 };
 
-/** A forwarded change was applied: a retry is answered the same, and changes nothing (rule 6.13). */
+/** A forwarded change was applied: a retry is answered the same, and changes nothing (rule metadata-through-brokers). */
 export interface RequestDone {
   readonly requestId: string;
   /** The response as its method encodes it, without the revision. */

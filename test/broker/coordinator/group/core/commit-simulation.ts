@@ -141,7 +141,9 @@ class CommitSimulation {
     for (const [key, { offset: at }] of before) {
       const after = this.#group.offsets.get(key)?.offset ?? 0;
       if (after < at)
-        throw new Violation(`B6.7 the commit of ${key} goes back from ${at} to ${after}`);
+        throw new Violation(
+          `rule commits-are-fenced: the commit of ${key} goes back from ${at} to ${after}`,
+        );
     }
   }
 
@@ -162,14 +164,14 @@ class CommitSimulation {
     const holders = new Map<PartitionKey, string>();
     for (const { memberId, held } of this.#group.members.values()) {
       for (const key of held.keys()) {
-        if (holders.has(key)) throw new Violation(`6.11 ${key} is held twice`);
+        if (holders.has(key)) throw new Violation(`rule consumer-groups: ${key} is held twice`);
         holders.set(key, memberId);
       }
     }
     for (const [name, { positions }] of this.#actors) {
       for (const key of positions.keys()) {
         if (holders.get(key) === name) continue;
-        throw new Violation(`6.11 ${key} is handled by ${name}, and not held`);
+        throw new Violation(`rule consumer-groups: ${key} is handled by ${name}, and not held`);
       }
     }
   }
