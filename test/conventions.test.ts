@@ -97,7 +97,7 @@ describe('protocol rules', () => {
     const [gap, cited] = [String.raw`\s+(?:(?:\*|//|#)\s+)?`, `\`?${name.source}\`?`];
     const list = `\\b[Rr]ules?${gap}${cited}(?:(?:,|,?${gap}(?:and|or))${gap}${cited})*`;
     const citations = new RegExp(list, 'g');
-    const guarantees = /(?<=\| )`[a-z0-9-]+`(?:, `[a-z0-9-]+`)*(?= \|)/g;
+    const guarantees = /(?<=\| )`[a-z0-9-]+`(?:, `[a-z0-9-]+`)*(?= \| `test\/)/g;
     const texts = files.filter((path) => /\.(proto|txt)$/.test(path));
     const found = [...sources, ...documents, ...texts].flatMap((path) =>
       namesIn(path, citations).map((rule) => ({ path, rule })),

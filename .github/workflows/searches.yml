@@ -1,4 +1,4 @@
-# The searches that are too long for every change. See docs/testing.md.
+# The searches that are too long for every change. See docs/reference/test-suites.md.
 name: Long searches
 
 on:

@@ -22,7 +22,7 @@ export interface SupervisorOptions {
   readonly signal: AbortSignal;
   readonly environment: Environment;
   /** Called with the machine's addresses, once every shard has started or failed. */
-  onStarted(addresses: Readonly<Record<string, string | number | readonly number[]>>): void;
+  readonly onStarted: (addresses: Readonly<Record<string, string | number | number[]>>) => void;
 }
 
 /**

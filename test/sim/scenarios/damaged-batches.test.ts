@@ -1,6 +1,5 @@
-import { assert, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { layout } from '../../../proto/records/batch-layout.ts';
-import { batch } from '../../broker/storage/batches.ts';
 import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { contentOf, deleteFile, filesIn } from '../damage/log-files.ts';
 import {
