@@ -5,7 +5,15 @@
  * the lab.
  */
 
-import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  globSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { posix } from 'node:path';
 import { build } from 'esbuild';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
@@ -15,6 +23,8 @@ import { commonJsOptions } from './commonjs.ts';
 import { buildLabPage } from './lab-page.ts';
 
 const chunkDirectory = 'command';
+
+removeOrphans();
 
 const { metafile } = await build({
   absWorkingDir: packagePath('.'),
@@ -75,4 +85,14 @@ for (const name of consoleGuides) {
     (_, label: string, target: string) => `${label} (${posix.join('docs/operations', target)})`,
   );
   writeFileSync(packagePath(`dist/tools/console/web/${name}`), text);
+}
+
+/** `tsc` keeps the output of a source that has moved, which would be packed, or be run by mistake. */
+function removeOrphans(): void {
+  const dist = packagePath('dist');
+  const compiled = '{proto,broker,controller,client,tools}/**/*.*';
+  for (const path of globSync(compiled, { cwd: dist, exclude: ['tools/console/web/**'] })) {
+    const source = path.replace(/\.(d\.ts|js)$/, '.ts').replace(/\.(d\.cts|cjs)$/, '.cts');
+    if (!existsSync(packagePath(source))) rmSync(posix.join(dist, path));
+  }
 }
