@@ -5,6 +5,10 @@ const product = '^(proto|broker|controller|client|tools)/';
 /** The two pages, which are bundled for a browser together with their libraries. */
 const pages = '^tools/(console/web|demo/lab/page)/';
 
+/** The data that the pages exchange with a node or the lab's worker. */
+const pageData =
+  '^tools/(console/(lesson-)?messages|demo/lab/(messages|scenario)|testing/network)\\.ts$';
+
 /** The top-level folders of code, and the others that each may import. */
 const topLevel = {
   test: ['bench', 'tools', 'broker', 'client', 'controller', 'proto'],
@@ -153,6 +157,18 @@ const layers = [
     { reachable: true, path: 'node_modules/(lmdb|pino)/' },
   ),
   forbid(
+    'shared-tools-load-no-server',
+    'Every command loads tools/shared, and most need no server. Move what it needs to proto/.',
+    { path: '^tools/shared/' },
+    { reachable: true, path: '^(broker|controller)/|node_modules/(lmdb|pino)/' },
+  ),
+  forbid(
+    'virtual-ports-are-for-simulations',
+    'Real nodes and clients do not run on tools/testing/virtual. Take the port as an argument.',
+    { path: '^tools/', pathNot: '^tools/(testing|demo/lab)/' },
+    { path: '^tools/testing/virtual/' },
+  ),
+  forbid(
     'pages-run-in-a-browser',
     'A page may import no Node module, and no package but preact and uplot, even indirectly.',
     { path: pages },
@@ -179,11 +195,7 @@ const purity = [
     { path: '^(broker|controller|client|tools)/.*core/' },
     {
       path: product,
-      pathNot: [
-        '/core/',
-        '^proto/(model|metadata|records|generated)/',
-        '^tools/(console|demo/lab)/(.*messages|scenario)\\.ts$',
-      ],
+      pathNot: ['/core/', '^proto/(model|metadata|records|generated)/', pageData],
     },
   ),
   forbid(
@@ -191,6 +203,12 @@ const purity = [
     'A core may name the types of generated messages. Its driver encodes them.',
     { path: '^(broker|controller|client|tools)/.*core/' },
     { path: '^proto/generated/', dependencyTypesNot: ['type-only'] },
+  ),
+  forbid(
+    'page-data-is-pure',
+    'Cores and pages import these files, so they may import only each other and proto/model.',
+    { path: pageData },
+    { pathNot: [pageData, '^proto/model/'] },
   ),
   forbid(
     'model-is-pure',
@@ -225,7 +243,8 @@ const libraries = [
     '^(node:)?fs(/promises)?$',
     [
       '^proto/runtime/node/',
-      '^broker/(main|storage/disk|tiering/object-store|metrics/file-descriptors)',
+      '^broker/storage/disk/(node-file-system|directory-lock)',
+      '^broker/(main/|tiering/object-store/|metrics/file-descriptors)',
       '^tools/',
     ],
     'the FileSystem port',

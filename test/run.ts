@@ -1,4 +1,5 @@
 /** `npm run suite -- NAME [ARGUMENT…]`: runs one test suite, or lists them. */
+import assert from 'node:assert';
 import { suites } from './suites.ts';
 
 const usage = `Runs a test suite, and passes it the other arguments. See docs/testing.md.
@@ -22,5 +23,6 @@ else if (suite === undefined) {
   const command =
     'command' in suite ? suite.command : `vitest run --project ${name} --reporter verbose`;
   // The suite replaces this process, so that it gets the signals and decides the exit code.
-  process.execve?.('/bin/sh', ['sh', '-c', `${command} "$@"`, name, ...args]);
+  assert(process.execve !== undefined, 'the suites need Linux or macOS; on Windows, use WSL');
+  process.execve('/bin/sh', ['sh', '-c', `${command} "$@"`, name, ...args]);
 }

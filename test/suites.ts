@@ -107,9 +107,12 @@ export const suites: Readonly<Record<string, Suite>> = {
     summary: 'The benchmark figures that a release must keep',
     command: 'node bench/floors/check.ts',
   },
-  release: { summary: 'Every suite, on one commit. Takes hours', command: releaseCheck },
+  release: {
+    summary: 'Every suite but damage, fuzz and endurance, on one commit. Takes hours',
+    command: releaseCheck,
+  },
   nightly: {
-    summary: 'Two hours of new seeds, and the endurance hour',
+    summary: 'Two hours of new seeds for sim, chaos, damage and fuzz, and the endurance hour',
     command: `${releaseCheck} --nightly`,
   },
 };

@@ -7,11 +7,7 @@ import { saslMechanisms } from '../../proto/model/access/users.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits/limits.ts';
-import {
-  type Address,
-  formatHostPort,
-  parseHostPort,
-} from '../../proto/model/network/host-port.ts';
+import { type Address, formatHostPort, parseAddress } from '../../proto/model/network/host-port.ts';
 import { listenerSyntax, parseListeners } from '../../proto/model/network/listeners.ts';
 import {
   formatSettingError,
@@ -453,15 +449,6 @@ export function createNodeConfig(values: Readonly<Record<string, string>>): Node
   const parsed = parseNodeConfig(new Map(Object.entries(values)));
   if ('errors' in parsed) throw invalidConfig(parsed.errors.join('; '));
   return parsed.config;
-}
-
-/** Parses `host:port` or `[::1]:port`, or throws INVALID_CONFIG. */
-export function parseAddress(text: string): Address {
-  const address = parseHostPort(text);
-  if (address !== undefined) return address;
-  throw invalidConfig(
-    `invalid address ${JSON.stringify(text)}: expected host:port with a port from 0 to 65535`,
-  );
 }
 
 /** Converts values that have already been validated against their definitions. */

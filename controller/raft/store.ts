@@ -286,7 +286,7 @@ function loadSnapshot(store: KeyValueStore): Snapshot | 'damaged' | undefined {
 }
 
 /**
- * Loads the log so that it leaves no gap after the snapshot (rule damaged-voter-never-leads). Entries before the
+ * Loads the log so that it leaves no gap after the snapshot (rule atomic-snapshots). Entries before the
  * snapshot only serve lagging followers, so if they are corrupt the log starts at the snapshot.
  */
 function loadLog(

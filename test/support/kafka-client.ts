@@ -1,5 +1,5 @@
 import type { ConnectionOptions } from 'node:tls';
-import { parseAddress } from '../../broker/config/node-settings.ts';
+import { parseAddress } from '../../proto/model/network/host-port.ts';
 import { dialSocket } from '../../proto/runtime/node/node-socket.ts';
 import { KafkaConnection } from '../../tools/shared/kafka-client/connection.ts';
 import type { MemoryRpcHost } from '../../tools/testing/virtual/rpc/memory-rpc-network.ts';

@@ -3,10 +3,10 @@
 import { loadConfig } from '../../broker/main/config.ts';
 import { createNodeRuntime } from '../../broker/main/node-runtime.ts';
 import { NodeReporter } from '../demo/lessons/harness/node-reporter.ts';
-import type { Command } from '../shared/command-line/command.ts';
+import type { Command, CommandContext } from '../shared/command-line/command.ts';
 import { runCommandLine } from '../shared/command-line/command-line.ts';
 import { joinParentNetwork } from '../testing/faults/process-network.ts';
-import { serve, serverCommand } from './commands/server.ts';
+import { serve, serverCommand, throwAsUsageError } from './commands/server.ts';
 
 const stop = new AbortController();
 for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP', 'disconnect'])
@@ -14,16 +14,18 @@ for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP', 'disconnect'])
 // The lesson may have exited while this process was loading.
 if (!process.connected) stop.abort('disconnect');
 
+async function runReportingNode(context: CommandContext): Promise<number> {
+  const config = loadConfig(context);
+  const reporter = new NodeReporter();
+  const runtime = reporter.instrument(createNodeRuntime(config, context.environment));
+  return serve(config, joinParentNetwork(runtime, config.nodeId), context, (node) =>
+    reporter.watch(node),
+  );
+}
+
 const server: Command = {
   ...serverCommand,
-  run(context) {
-    const config = loadConfig(context);
-    const reporter = new NodeReporter();
-    const runtime = reporter.instrument(createNodeRuntime(config, context.environment));
-    return serve(config, joinParentNetwork(runtime, config.nodeId), context, (node) =>
-      reporter.watch(node),
-    );
-  },
+  run: (context) => runReportingNode(context).catch(throwAsUsageError),
 };
 process.exit(
   await runCommandLine(

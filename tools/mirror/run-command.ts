@@ -2,12 +2,12 @@
 
 import { createHash } from 'node:crypto';
 import { hostname } from 'node:os';
-import { parseAddress } from '../../broker/config/node-settings.ts';
 import { createHttpServer } from '../../broker/listeners/http/http-server.ts';
 import { MetricsRegistry } from '../../broker/metrics/registry.ts';
 import { isHostPort } from '../../client/validation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits/limits.ts';
+import { parseAddress } from '../../proto/model/network/host-port.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
 import { durationOption, parseInteger } from '../shared/command-line/arguments.ts';

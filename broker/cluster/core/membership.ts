@@ -230,7 +230,7 @@ function onHeartbeatResponse(
   // A controller of an earlier term may not know yet that it was deposed (rule ignore-older-partition-epochs).
   const isActive = response.isActive && response.term >= state.term;
   const renews = isActive && response.renewsLease;
-  // The lease counts from the request, so it ends before the controller's session (rule check-lease-after-stall).
+  // The lease counts from the request, so it ends before the controller's session (rule broker-leases).
   const grant = { fromMs: input.sentMs, revision: response.revision, nowMs: input.nowMs };
   updateLease(state, { from, sessionMs: response.sessionMs }, renews ? grant : undefined);
   state.nextHeartbeatMs = Math.min(

@@ -54,7 +54,7 @@ export function entryBytes({ body }: LogEntry): number {
  * Invariants:
  * 1. Indexes are contiguous from `base.index + 1`.
  * 2. Terms never decrease along the log.
- * 3. A snapshot covers every entry through `base` (rule damaged-voter-never-leads).
+ * 3. A snapshot covers every entry through `base` (rule atomic-snapshots).
  */
 export class LogView {
   /** The position before the first entry. Index 0 and term 0 if the log was never compacted. */

@@ -4,7 +4,7 @@
  * Invariants:
  * 1. A received snapshot replaces nothing until its checksum is verified.
  * 2. A received snapshot at or below the commit index is ignored.
- * 3. There is never a gap between the snapshot and the log (rule damaged-voter-never-leads).
+ * 3. There is never a gap between the snapshot and the log (rule atomic-snapshots).
  */
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type LogIndex, logIndex } from '../../../proto/model/offset.ts';

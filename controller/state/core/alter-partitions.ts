@@ -1,7 +1,7 @@
 /**
  * AlterPartitions: a leader's proposals to change the ISR or semi-sync set, or to give up
- * leadership. Each is a compare-and-set on one partition (rules proposals-need-current-epochs and
- * reject-ineligible-members).
+ * leadership. Each is a compare-and-set on one partition (rules proposals-need-current-epochs,
+ * reject-ineligible-members, elr-below-min-isr and elections-compare-logs).
  *
  * Invariants:
  * 1. A proposal is accepted only if its broker, leader and partition epochs are current. A

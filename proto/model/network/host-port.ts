@@ -1,4 +1,5 @@
 /** Parsing, formatting and classification of `host:port` addresses. */
+import { HighwaterError } from '../errors.ts';
 
 export interface Address {
   readonly host: string;
@@ -17,6 +18,16 @@ export function parseHostPort(text: string): Address | undefined {
   const [, host, port] = /^(.*):(\d{1,5})$/.exec(text) ?? [];
   if (host === undefined || Number(port) > 65_535) return undefined;
   return { host: host.replace(/^\[|\]$/g, ''), port: Number(port) };
+}
+
+/** Parses `host:port` or `[::1]:port`, or throws INVALID_CONFIG. */
+export function parseAddress(text: string): Address {
+  const address = parseHostPort(text);
+  if (address !== undefined) return address;
+  throw new HighwaterError(
+    'INVALID_CONFIG',
+    `invalid address ${JSON.stringify(text)}: expected host:port with a port from 0 to 65535`,
+  );
 }
 
 /** Whether `host` is an IP address, which TLS does not allow as a server name (SNI). */

@@ -150,14 +150,11 @@ async function reopenAfterCrash(
 function check(loaded: LoadedQuorum, known: Acknowledged, requiredTo: number): void {
   const { base, snapshot, entries } = loaded;
   const isReached = base.index <= (snapshot?.index ?? 0);
-  invariant(
-    isReached,
-    'rule damaged-voter-never-leads: nothing is missing between snapshot and log',
-  );
+  invariant(isReached, 'rule atomic-snapshots: nothing is missing between snapshot and log');
   const end = entries.at(-1)?.index ?? base.index;
   invariant(
     end >= (snapshot?.index ?? 0),
-    'rule damaged-voter-never-leads: the log must reach the snapshot',
+    'rule atomic-snapshots: the log must reach the snapshot',
   );
   for (const [at, entry] of entries.entries()) {
     const original = known.entries.find(({ index }) => index === entry.index);
@@ -170,7 +167,7 @@ function check(loaded: LoadedQuorum, known: Acknowledged, requiredTo: number): v
   if (snapshot !== undefined) {
     const isSame = known.snapshot !== undefined && snapshot.index === known.snapshot.index;
     const isWhole = isSame && Buffer.from(known.snapshot.data).equals(snapshot.data);
-    invariant(isWhole, 'rule damaged-voter-never-leads: a snapshot is whole or not there');
+    invariant(isWhole, 'rule atomic-snapshots: a snapshot is whole or not there');
   }
   if (requiredTo === 0) return;
   invariant(

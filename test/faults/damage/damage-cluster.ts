@@ -8,6 +8,7 @@ import { createNodeConfig } from '../../../broker/config/node-settings.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { type Client, connect } from '../../../client/index.ts';
+import { startConsole } from '../../../tools/console/server/start-console.ts';
 import { until } from '../../../tools/testing/cluster-view.ts';
 import { freePorts } from '../../../tools/testing/free-ports.ts';
 import { ProcessNode } from '../../../tools/testing/process-node.ts';
@@ -54,7 +55,10 @@ export class DamageCluster {
         const settings = { ...Object.fromEntries(this.#settings(id)), 'log-level': 'silent' };
         const config = createNodeConfig(settings);
         const { signal } = new AbortController();
-        this.#hosted.set(id, await startNode(config, createNodeRuntime(config), signal));
+        this.#hosted.set(
+          id,
+          await startNode(config, createNodeRuntime(config), signal, startConsole),
+        );
       }),
     );
   }

@@ -234,7 +234,7 @@ export const harnesses: readonly Harness[] = [
       const { damage } = await module.recoverBelowVerifiedEnd();
       ok(
         damage,
-        'rule flush-before-send: a log that lost verified records is not marked as damaged',
+        'rule replica-eligibility: a log that lost verified records is not marked as damaged',
       );
     }),
   },

@@ -57,7 +57,7 @@ async function main(): Promise<void> {
       `${selected.length} of ${mutants.length} mutants. To repeat: npm run suite -- mutants ${shareOption}`,
     );
   if (values.list) {
-    for (const { name, rule, breaks } of selected) printRow(name, `${rule.padEnd(6)} ${breaks}`);
+    for (const { name, rule, breaks } of selected) printRow(name, `${breaks} (rule ${rule})`);
     return;
   }
   const batchCount = Math.ceil(selected.length / batchSize);

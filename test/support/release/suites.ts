@@ -34,12 +34,14 @@ const inClone = (command: string): string =>
 /** One step for each test file of a suite that has a folder. */
 function testFiles(name: string, prefix = ''): Step[] {
   const folder = `${folderSuites.get(name)?.folder}/`;
-  return projectFiles()
-    .filter((path) => path.startsWith(folder) && path.endsWith('.test.ts'))
-    .map((path) => ({
-      ...step(name, path, prefix),
-      name: `${name}/${path.slice(folder.length, -'.test.ts'.length)}`,
-    }));
+  const paths = projectFiles().filter(
+    (path) => path.startsWith(folder) && path.endsWith('.test.ts'),
+  );
+  if (paths.length === 0) throw new Error(`the suite ${name} has no test files`);
+  return paths.map((path) => ({
+    ...step(name, path, prefix),
+    name: `${name}/${path.slice(folder.length, -'.test.ts'.length)}`,
+  }));
 }
 
 function step(name: string, args = '', prefix = ''): Step {
@@ -49,7 +51,7 @@ function step(name: string, args = '', prefix = ''): Step {
   };
 }
 
-/** The others, `simulator`, `mutants`, `kafka` and `chaos`, are samples of suites that a release runs in full. */
+/** The others, `sim`, `mutants`, `compat` and `chaos`, are samples of suites that a release runs in full. */
 const ciParts = ['static', 'slow', 'integration', 'browser', 'runtimes'];
 const scaleCases = ['partitions', 'connections', 'groups', 'producers', 'transactional-ids'];
 
@@ -76,7 +78,7 @@ export function releaseSuites(): Suite[] {
     },
     { name: 'kubernetes', steps: testFiles('kubernetes') },
     {
-      name: 'simulator',
+      name: 'sim',
       steps: [step('sim', '--seeds 1..100'), step('sim', '--of damage --seeds 1..100')],
     },
     { name: 'sweep', steps: [step('sweep')] },
@@ -111,7 +113,7 @@ export function nightlySuites(seed: number): Suite[] {
   const everyTarget = `targets=$(npm run -s suite -- fuzz --list) && for target in $targets; do npm run -s suite -- fuzz "$target" --seconds 20 --seed ${seed} || exit; done`;
   return [
     {
-      name: 'simulator',
+      name: 'sim',
       steps: [
         simulate('cluster', 60),
         simulate('quorum', 3),

@@ -5,7 +5,6 @@
 
 import { resolve } from 'node:path';
 import { hadRaftState, raftStateLostError } from '../../../broker/cluster/bootstrap-file.ts';
-import { parseAddress } from '../../../broker/config/node-settings.ts';
 import { openMetaStore } from '../../../broker/main/meta-store.ts';
 import {
   checkDirectoryFormat,
@@ -24,6 +23,7 @@ import {
 } from '../../../controller/state/quorum-recovery.ts';
 import { describeHistory } from '../../../proto/metadata/history.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { parseAddress } from '../../../proto/model/network/host-port.ts';
 import type { KeyValueStore } from '../../../proto/runtime/key-value.ts';
 import { lmdbKeyValueOpener } from '../../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';

@@ -64,9 +64,12 @@ export function runServer(
   context: CommandContext,
   customize: Customize = (runtime) => runtime,
 ): Promise<number> {
-  return runNodeOrShards(context, customize).catch((caught: unknown) => {
-    throw caught instanceof ConfigError ? new UsageError(caught.message) : caught;
-  });
+  return runNodeOrShards(context, customize).catch(throwAsUsageError);
+}
+
+/** Gives invalid settings the exit code and the hint of invalid arguments. */
+export function throwAsUsageError(caught: unknown): never {
+  throw caught instanceof ConfigError ? new UsageError(caught.message) : caught;
 }
 
 async function runNodeOrShards(context: CommandContext, customize: Customize): Promise<number> {

@@ -1,11 +1,14 @@
 /** Sends requests to the brokers of a cluster that speaks Kafka's protocol, with one connection to each. */
 
-import { parseAddress } from '../../../broker/config/node-settings.ts';
 import { apiVersionsApi } from '../../../proto/kafka/messages/connection.ts';
 import { metadataApi } from '../../../proto/kafka/messages/records.ts';
 import type { Decoded, Encodable, KafkaApi } from '../../../proto/kafka/schema.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { formatHostPort, isLoopback } from '../../../proto/model/network/host-port.ts';
+import {
+  formatHostPort,
+  isLoopback,
+  parseAddress,
+} from '../../../proto/model/network/host-port.ts';
 import type { ClientTls } from '../../../proto/rpc/grpc/connector.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';

@@ -131,7 +131,7 @@ export function decideHeartbeat(
 /**
  * Whether the heartbeat only renews a lease, and so need not wait for the changes in flight. Those of
  * a large failover can take longer than the lease. `pending` includes them, because one may fence
- * this very broker (rule check-lease-after-stall).
+ * this very broker (rule broker-leases).
  */
 export function isRoutineHeartbeat(
   committed: Pick<MetadataImage, 'brokers'>,

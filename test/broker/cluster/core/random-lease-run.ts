@@ -179,7 +179,7 @@ class LeaseSimulation {
     }
     if (this.#broker.term < this.#latestTerm) {
       throw new Violation(
-        `rule ignore-older-partition-epochs: term ${this.#broker.term} is followed after ${this.#latestTerm}`,
+        `rule fencing-epochs: term ${this.#broker.term} is followed after ${this.#latestTerm}`,
       );
     }
   }

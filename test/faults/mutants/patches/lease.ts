@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const leaseMutants: readonly Mutant[] = [
   {
     name: 'lease/count-from-response',
-    rule: 'check-lease-after-stall',
+    rule: 'broker-leases',
     breaks: 'The lease counts from the heartbeat response instead of the request.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     name: 'lease/renew-without-majority',
-    rule: 'check-lease-after-stall',
+    rule: 'broker-leases',
     breaks: 'A controller without a majority renews the lease.',
     patches: [
       { file: 'broker/cluster/core/membership.ts', find: '&& response.renewsLease', replace: '' },
@@ -24,7 +24,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     name: 'lease/resume-with-stale-metadata',
-    rule: 'check-lease-after-stall',
+    rule: 'broker-leases',
     breaks: 'An expired lease resumes before the broker learns which partitions it lost.',
     patches: [
       {
@@ -36,7 +36,7 @@ export const leaseMutants: readonly Mutant[] = [
   },
   {
     name: 'lease/renew-during-fence',
-    rule: 'check-lease-after-stall',
+    rule: 'broker-leases',
     breaks: 'A lease is renewed while the fence of its broker is being committed.',
     patches: [
       {

@@ -4,7 +4,7 @@ import type { Mutant } from '../patch.ts';
 export const raftStoreMutants: readonly Mutant[] = [
   {
     name: 'raft-store/load-corrupt-snapshot',
-    rule: 'damaged-voter-never-leads',
+    rule: 'atomic-snapshots',
     breaks: 'A snapshot is restored without checking its length and checksum.',
     patches: [
       {
@@ -16,7 +16,7 @@ export const raftStoreMutants: readonly Mutant[] = [
   },
   {
     name: 'raft-store/keep-gap-before-snapshot',
-    rule: 'damaged-voter-never-leads',
+    rule: 'atomic-snapshots',
     breaks: 'A log that ends before the snapshot is kept, which leaves a gap.',
     patches: [{ file: 'controller/raft/store.ts', find: 'last >= covered.index', replace: 'true' }],
   },

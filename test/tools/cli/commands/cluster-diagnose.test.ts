@@ -8,6 +8,7 @@ import { connect } from '../../../../client/connect.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { clusterDiagnoseCommand } from '../../../../tools/cli/commands/cluster-diagnose.ts';
 import { clusterLogLevelCommand } from '../../../../tools/cli/commands/cluster-log-level.ts';
+import { startConsole } from '../../../../tools/console/server/start-console.ts';
 import { singleNodeConfig } from '../../../broker/main/single-node.ts';
 import { runSimulated, runText } from '../../../client/support/run-command.ts';
 import { type LogLine, recordingLogger } from '../../../proto/link/link-world.ts';
@@ -87,7 +88,7 @@ async function nodeWithSecrets() {
   const audit: LogLine[] = [];
   const keys = { AWS_ACCESS_KEY_ID: 'planted-id', AWS_SECRET_ACCESS_KEY: 'planted-key' };
   const runtime = { ...createNodeRuntime(config, keys), auditLogger: recordingLogger(audit) };
-  const node = await startNode(config, runtime, new AbortController().signal);
+  const node = await startNode(config, runtime, new AbortController().signal, startConsole);
   onTestFinished(() => node.kill());
   const brokers = [node.addresses.grpc];
   await using client = await connect({
