@@ -148,7 +148,7 @@ it.each([
   ['consume.md', 'bulk-insert.ts', 'await consumer.run((records)'],
   ['typed-topics.md', 'integrations/schema-registry/orders.ts', 'function avroCodec'],
 ])('%s shows the code that %s runs', (page, program, start) => {
-  const guide = readFileSync(`${folder}../../client/${page}`, 'utf8');
+  const guide = readFileSync(`${folder}../client/${page}`, 'utf8');
   const snippet = guide.slice(guide.indexOf(start)).split('```')[0] ?? '';
   expect(snippet).toContain(start);
   expect(readFileSync(folder + program, 'utf8')).toContain(snippet);
