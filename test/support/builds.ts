@@ -16,8 +16,8 @@ import { root } from './repository.ts';
 export const previousCommit = '1886f2dd';
 
 export interface Build {
-  /** The checkout, with its sources. */
-  readonly root: string;
+  /** The sources of the chaos test's workloads, which use this build's client. */
+  readonly workloadFolder: string;
   /** The `highwater` executable, to be run with `node`. */
   readonly command: string;
   readonly library: {
@@ -27,7 +27,7 @@ export interface Build {
 }
 
 export const thisBuild: Build = {
-  root,
+  workloadFolder: join(root, 'test/faults/chaos/workloads'),
   command: builtCommand,
   library: { connect, HighwaterError },
 };
@@ -42,5 +42,6 @@ export function previousVersion(): Build | undefined {
   const library = createRequire(command)(
     join(checkout, 'dist/highwater-client/index.js'),
   ) as unknown;
-  return { root: checkout, command, library: library as Build['library'] };
+  const workloadFolder = join(checkout, 'test/chaos/workloads');
+  return { workloadFolder, command, library: library as Build['library'] };
 }

@@ -38,8 +38,7 @@ export async function bundleClient(
   { otherBuild = thisBuild }: Pick<WorkloadContext, 'otherBuild'>,
   file: string,
 ): Promise<(index: number) => string> {
-  const bundle = ({ root }: Build) =>
-    bundleProgram(join(root, 'test/faults/chaos/workloads', file));
+  const bundle = ({ workloadFolder }: Build) => bundleProgram(join(workloadFolder, file));
   const ours = await bundle(thisBuild);
   const theirs = otherBuild === thisBuild ? ours : await bundle(otherBuild);
   return (index) => (index % 2 === 0 ? ours : theirs);
