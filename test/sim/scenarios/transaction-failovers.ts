@@ -86,7 +86,7 @@ async function setUp(transactionVersion: 1 | 2 = 2) {
   };
   const expectOutput = async (rule: string, values: string[], topic = 't') => {
     const actual = await scenario.output(topic);
-    deepStrictEqual(actual, values, `${rule} read [${actual.join()}], not [${values.join()}]`);
+    deepStrictEqual(actual, values, `${rule}: read [${actual.join()}], not [${values.join()}]`);
   };
   /** Checks that committed readers get past an unrecorded write to `t`, and that no alert was raised. */
   const expectQuietAbort = async () => {

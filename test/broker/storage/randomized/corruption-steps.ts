@@ -78,7 +78,7 @@ export async function readDamaged(run: LogRun, partition: number): Promise<void>
     const read = await world.run(Promise.resolve(log.read(request)));
     const isSame = Buffer.concat(read.buffers).equals(wanted.bytes);
     const rule = isMisplaced ? 'rule detect-misplaced-batches' : 'rule verify-every-batch';
-    check(isSame, () => `${rule} the corrupt batch at ${wanted.baseOffset} is not served`);
+    check(isSame, () => `${rule}: the corrupt batch at ${wanted.baseOffset} is not served`);
   } catch (error) {
     if (!(error instanceof HighwaterError) || error.code !== 'CORRUPT_LOG') throw error;
     run.count(isMisplaced ? 'misplaced batch found' : 'bad batch found');
