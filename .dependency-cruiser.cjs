@@ -28,7 +28,7 @@ const toolsOrder = [
   ['dev'],
   ['testing'],
   ['console'],
-  ['shared'],
+  ['lib'],
 ];
 
 /** The folders of broker/. Each may import only those in later rows. */
@@ -157,9 +157,9 @@ const layers = [
     { reachable: true, path: 'node_modules/(lmdb|pino)/' },
   ),
   forbid(
-    'shared-tools-load-no-server',
-    'Every command loads tools/shared, and most need no server. Move what it needs to proto/.',
-    { path: '^tools/shared/' },
+    'tools-lib-loads-no-server',
+    'Every command loads tools/lib, and most need no server. Move what it needs to proto/.',
+    { path: '^tools/lib/' },
     { reachable: true, path: '^(broker|controller)/|node_modules/(lmdb|pino)/' },
   ),
   forbid(

@@ -4,13 +4,13 @@ import { join, resolve } from 'node:path';
 import { describeDisk } from '../tools/bench/machine.ts';
 import { checkReportPath, presentResult } from '../tools/bench/report.ts';
 import { Run } from '../tools/bench/run.ts';
-import { parseChoice } from '../tools/shared/command-line/arguments.ts';
+import { parseChoice } from '../tools/lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   UsageError,
-} from '../tools/shared/command-line/command.ts';
-import { runCommandLine } from '../tools/shared/command-line/command-line.ts';
+} from '../tools/lib/command-line/command.ts';
+import { runCommandLine } from '../tools/lib/command-line/command-line.ts';
 import type { Bench } from './bench.ts';
 import { clientsBench } from './clients/bench.ts';
 import { compareBench } from './compare/bench.ts';

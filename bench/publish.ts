@@ -6,7 +6,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { readResult } from '../tools/bench/compare-command.ts';
 import type { BenchResult } from '../tools/bench/result.ts';
 import { concludeTradeOff, tradeOffLegend, tradeOffPanels } from '../tools/bench/trade-off.ts';
-import { type Chart, chartImage } from '../tools/shared/report/chart.ts';
+import { type Chart, chartImage } from '../tools/lib/report/chart.ts';
 import { presentClients } from './clients/presentation.ts';
 import { presentComparison } from './compare/presentation.ts';
 import { markdownTable, type Presentation } from './harness/presentation.ts';

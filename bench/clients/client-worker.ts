@@ -13,8 +13,8 @@ import {
 } from '../../tools/bench/load/records.ts';
 import { serveWorker } from '../../tools/bench/load/worker.ts';
 import type { Figures } from '../../tools/bench/result.ts';
-import { runOpenLoop, sharedNow } from '../../tools/shared/open-loop.ts';
-import { median } from '../../tools/shared/report/figures.ts';
+import { runOpenLoop, sharedNow } from '../../tools/lib/open-loop.ts';
+import { median } from '../../tools/lib/report/figures.ts';
 import type { Adapter, Job, QuietLoad, ReadLoad, WriteLoad } from './workloads.ts';
 
 export type Request =

@@ -1,7 +1,7 @@
 /** Turns the figures of `clients` into the tables of its page. */
 
 import { type BenchResult, type Spread, spreadOf } from '../../tools/bench/result.ts';
-import { formatFigure } from '../../tools/shared/report/figures.ts';
+import { formatFigure } from '../../tools/lib/report/figures.ts';
 import { formatCell, markdownTable } from '../harness/presentation.ts';
 import { type Group, groups } from './workloads.ts';
 

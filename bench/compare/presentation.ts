@@ -1,6 +1,6 @@
 /** Turns a result of `compare` into the chart and the tables of the README and the performance page. */
 import { type BenchResult, spreadOf } from '../../tools/bench/result.ts';
-import { formatFigure } from '../../tools/shared/report/figures.ts';
+import { formatFigure } from '../../tools/lib/report/figures.ts';
 import { formatCell, type Presentation } from '../harness/presentation.ts';
 
 type Line = readonly [load: string, figure: string, title: string];

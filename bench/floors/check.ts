@@ -1,7 +1,7 @@
 /** `npm run suite -- floors [BENCH…]`: fails if a benchmark has fallen below the level that a release must keep. */
 import { execFileSync } from 'node:child_process';
 import { type BenchResult, type Spread, spreadOf } from '../../tools/bench/result.ts';
-import { median } from '../../tools/shared/report/figures.ts';
+import { median } from '../../tools/lib/report/figures.ts';
 import { baselinePath, programOf } from '../harness/baseline.ts';
 import { exitWithUsage, parseToolOptions } from '../harness/tool-options.ts';
 

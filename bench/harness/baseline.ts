@@ -1,7 +1,7 @@
 /** Another build of Highwater, to run beside this one. */
 import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { UsageError } from '../../tools/shared/command-line/command.ts';
+import { UsageError } from '../../tools/lib/command-line/command.ts';
 
 /** Like BENCH_PEERS, this has no HIGHWATER_ prefix because nodes would reject it. */
 export const baselinePath = process.env['BENCH_BASELINE'];

@@ -1,8 +1,8 @@
 /** The parts of a result that `publish.ts` writes into the documentation. */
 import type { Spread } from '../../tools/bench/result.ts';
 import { formatRange } from '../../tools/bench/table.ts';
-import type { Chart } from '../../tools/shared/report/chart.ts';
-import { formatFigure } from '../../tools/shared/report/figures.ts';
+import type { Chart } from '../../tools/lib/report/chart.ts';
+import { formatFigure } from '../../tools/lib/report/figures.ts';
 
 /** A header, followed by the rows. */
 type Table = ReadonlyArray<readonly string[]>;

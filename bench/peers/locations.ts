@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { UsageError } from '../../tools/shared/command-line/command.ts';
+import { UsageError } from '../../tools/lib/command-line/command.ts';
 
 export const kafkaVersion = '4.4.0';
 export const natsVersion = 'v2.15.4';

@@ -1,8 +1,8 @@
 /** Samples a cluster once a second, and plots the result. */
 
 import { type BenchResult, spreadOf } from '../../tools/bench/result.ts';
-import type { Chart, Series } from '../../tools/shared/report/chart.ts';
-import { formatFigure } from '../../tools/shared/report/figures.ts';
+import type { Chart, Series } from '../../tools/lib/report/chart.ts';
+import { formatFigure } from '../../tools/lib/report/figures.ts';
 import type { ProcessNode } from '../../tools/testing/process-node.ts';
 import type { BenchContext } from '../bench.ts';
 import { diskMegabytes, diskReadMegabytes, rssAnonMegabytes } from '../harness/machine.ts';

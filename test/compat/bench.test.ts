@@ -1,7 +1,7 @@
 /** `highwater bench --kafka` against Apache Kafka. */
 import { expect, it } from 'vitest';
 import { metadataApi } from '../../proto/kafka/messages/records.ts';
-import { KafkaClient } from '../../tools/shared/kafka-client/kafka-client.ts';
+import { KafkaClient } from '../../tools/lib/kafka-client/kafka-client.ts';
 import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { briefly, runBench } from '../support/run-bench.ts';
 import { startKafka } from './apache-kafka.ts';

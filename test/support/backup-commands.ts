@@ -1,5 +1,5 @@
 import { commands } from '../../tools/cli/command-table.ts';
-import { runCommandLine } from '../../tools/shared/command-line/command-line.ts';
+import { runCommandLine } from '../../tools/lib/command-line/command-line.ts';
 
 /** Runs `highwater` with these space-separated arguments in this process. `output` has both streams. */
 export async function runHighwater(

@@ -1,7 +1,7 @@
 import type { ConnectionOptions } from 'node:tls';
 import { parseAddress } from '../../proto/model/network/host-port.ts';
 import { dialSocket } from '../../proto/runtime/node/node-socket.ts';
-import { KafkaConnection } from '../../tools/shared/kafka-client/connection.ts';
+import { KafkaConnection } from '../../tools/lib/kafka-client/connection.ts';
 import type { MemoryRpcHost } from '../../tools/testing/virtual/rpc/memory-rpc-network.ts';
 
 /** A connection that sends Kafka requests exactly as given. Its `socket` takes malformed bytes. */

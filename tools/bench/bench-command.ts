@@ -2,10 +2,10 @@
 
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { whenAborted } from '../../proto/runtime/abort.ts';
-import { type Command, type CommandContext, exitCodes } from '../shared/command-line/command.ts';
-import { clusterOptions } from '../shared/command-line/connection.ts';
-import { kafkaConnectOptions, kafkaOptions } from '../shared/command-line/kafka-connection.ts';
-import { plural } from '../shared/command-line/output.ts';
+import { type Command, type CommandContext, exitCodes } from '../lib/command-line/command.ts';
+import { clusterOptions } from '../lib/command-line/connection.ts';
+import { kafkaConnectOptions, kafkaOptions } from '../lib/command-line/kafka-connection.ts';
+import { plural } from '../lib/command-line/output.ts';
 import { type BenchCluster, type ClusterFacts, kafkaCluster } from './clusters.ts';
 import { describeShared } from './labels.ts';
 import { parsePlan, planOptions } from './plan.ts';

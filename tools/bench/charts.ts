@@ -1,6 +1,6 @@
 /** The charts of a sweep over settings. */
 
-import type { Chart, Mark, Point } from '../shared/report/chart.ts';
+import type { Chart, Mark, Point } from '../lib/report/chart.ts';
 import { colorsFor, labelsFor, settingNames, varies } from './labels.ts';
 import { intervalMs } from './load/write-load.ts';
 import type { ScenarioRow } from './result.ts';

@@ -5,14 +5,14 @@ import { createTopicsApi, deleteTopicsApi } from '../../proto/kafka/messages/adm
 import { describeClientQuotasApi } from '../../proto/kafka/messages/security.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { listenForAbort, throwIfAborted } from '../../proto/runtime/abort.ts';
-import type { CliConnectOptions } from '../shared/command-line/connection.ts';
-import { overKafkaProtocol } from '../shared/command-line/kafka-connection.ts';
-import { checkKafkaResult, isKafkaError, toKafkaError } from '../shared/kafka-client/errors.ts';
+import type { CliConnectOptions } from '../lib/command-line/connection.ts';
+import { overKafkaProtocol } from '../lib/command-line/kafka-connection.ts';
+import { checkKafkaResult, isKafkaError, toKafkaError } from '../lib/kafka-client/errors.ts';
 import {
   KafkaClient,
   type KafkaClientOptions,
   kafkaTimeoutMs,
-} from '../shared/kafka-client/kafka-client.ts';
+} from '../lib/kafka-client/kafka-client.ts';
 import { until } from '../testing/cluster-view.ts';
 import type { LoadConnection } from './load/generator.ts';
 import type { Scenario } from './result.ts';

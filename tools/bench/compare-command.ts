@@ -1,7 +1,7 @@
 /** `highwater bench compare`: shows two saved results together. */
 import { existsSync, readFileSync } from 'node:fs';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type Command, exitCodes, UsageError } from '../shared/command-line/command.ts';
+import { type Command, exitCodes, UsageError } from '../lib/command-line/command.ts';
 import { comparisonTable, describeDifferences } from './comparison.ts';
 import { checkReportPath, comparisonPage, reportPage, writeReport } from './report.ts';
 import { type BenchResult, resultFormat } from './result.ts';

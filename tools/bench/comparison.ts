@@ -1,5 +1,5 @@
 /** Pairs the rows of two results. A setting that is fixed within each run may differ between them. */
-import { formatFigure } from '../shared/report/figures.ts';
+import { formatFigure } from '../lib/report/figures.ts';
 import { labelsFor, phraseOf, settingNames, varies } from './labels.ts';
 import {
   type BenchResult,

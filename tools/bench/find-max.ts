@@ -1,6 +1,6 @@
 /** `--find-max`: searches for the highest rate at which the p99 of acknowledgements meets a limit. */
-import type { Chart, Point } from '../shared/report/chart.ts';
-import { formatFigure } from '../shared/report/figures.ts';
+import type { Chart, Point } from '../lib/report/chart.ts';
+import { formatFigure } from '../lib/report/figures.ts';
 import { colorsFor } from './labels.ts';
 import { type BenchResult, type Figures, type Row, scenarioRows } from './result.ts';
 import type { Table } from './table.ts';

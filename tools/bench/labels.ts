@@ -1,7 +1,7 @@
 /** Names scenarios by the settings in which they differ, and gives them their colours. */
 
 import type { Acks } from '../../proto/model/acks.ts';
-import { plural } from '../shared/command-line/output.ts';
+import { plural } from '../lib/command-line/output.ts';
 import type { Scenario } from './result.ts';
 import { type Workload, type WorkloadName, workloads } from './workloads.ts';
 

@@ -4,7 +4,7 @@ import { mkdir, mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { CliConnectOptions } from '../shared/command-line/connection.ts';
+import type { CliConnectOptions } from '../lib/command-line/connection.ts';
 import { Network, type NetworkPreset } from '../testing/network.ts';
 import { ProcessCluster, type ProcessClusterOptions } from '../testing/process-cluster.ts';
 import { type DiskFacts, describeDisk } from './machine.ts';

@@ -4,7 +4,7 @@ import { availableParallelism, cpus, loadavg, release, totalmem, type } from 'no
 import { join } from 'node:path';
 import { enableFastChecksums } from '../../broker/main/fast-checksums.ts';
 import { crc32cProvider } from '../../proto/records/crc32c.ts';
-import { median } from '../shared/report/figures.ts';
+import { median } from '../lib/report/figures.ts';
 
 export interface MachineFacts extends Partial<DiskFacts> {
   readonly cpu: string;

@@ -7,13 +7,13 @@ import {
   parseBoundedInteger,
   parseChoice,
   parseInteger,
-} from '../shared/command-line/arguments.ts';
+} from '../lib/command-line/arguments.ts';
 import {
   type CommandContext,
   type CommandOption,
   UsageError,
-} from '../shared/command-line/command.ts';
-import { toBaseUnit } from '../shared/command-line/units.ts';
+} from '../lib/command-line/command.ts';
+import { toBaseUnit } from '../lib/command-line/units.ts';
 import { type NetworkPreset, networkPresets } from '../testing/network.ts';
 import { minRecordBytes } from './load/records.ts';
 import { faults, type Scenario } from './result.ts';

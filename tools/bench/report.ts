@@ -1,11 +1,11 @@
 /** Prints a result, and renders it as a self-contained HTML page. */
 import { accessSync, constants, existsSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { type CommandContext, exitCodes, UsageError } from '../shared/command-line/command.ts';
-import { plural } from '../shared/command-line/output.ts';
-import { chartSvg } from '../shared/report/chart.ts';
-import { formatFigure } from '../shared/report/figures.ts';
-import { htmlPage, htmlTable, textElement } from '../shared/report/page.ts';
+import { type CommandContext, exitCodes, UsageError } from '../lib/command-line/command.ts';
+import { plural } from '../lib/command-line/output.ts';
+import { chartSvg } from '../lib/report/chart.ts';
+import { formatFigure } from '../lib/report/figures.ts';
+import { htmlPage, htmlTable, textElement } from '../lib/report/page.ts';
 import { faultCharts, sweepCharts } from './charts.ts';
 import { concludeSearch, searchChart, searchTable } from './find-max.ts';
 import { type BenchResult, scenarioRows } from './result.ts';

@@ -5,8 +5,8 @@
 
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { packageVersion } from '../../proto/runtime/node/package-files.ts';
-import type { Output } from '../shared/command-line/output.ts';
-import { formatFigure, median } from '../shared/report/figures.ts';
+import type { Output } from '../lib/command-line/output.ts';
+import { formatFigure, median } from '../lib/report/figures.ts';
 import { type DiskFacts, describeMachine } from './machine.ts';
 import { type BenchResult, type Figures, type Row, resultFormat } from './result.ts';
 

@@ -6,7 +6,7 @@ import { randomBytes, randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { sharedNow } from '../shared/open-loop.ts';
+import { sharedNow } from '../lib/open-loop.ts';
 import type { BenchCluster } from './clusters.ts';
 import { LoadGenerator } from './load/generator.ts';
 import { LatencyHistogram } from './load/latency-histogram.ts';

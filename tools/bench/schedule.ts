@@ -1,5 +1,5 @@
 /** Decides which samples `highwater bench` takes of its scenarios, and in which order. */
-import { type Output, plural } from '../shared/command-line/output.ts';
+import { type Output, plural } from '../lib/command-line/output.ts';
 import { findMax } from './find-max.ts';
 import { labelsFor } from './labels.ts';
 import type { RunSettings } from './plan.ts';

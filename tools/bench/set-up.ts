@@ -2,9 +2,9 @@
 
 import { type Client, connect } from '../../client/index.ts';
 import { loadCompression } from '../../proto/records/compression/codecs.ts';
-import { type CommandContext, UsageError } from '../shared/command-line/command.ts';
-import { connectOptions, hasBrokers } from '../shared/command-line/connection.ts';
-import { plural } from '../shared/command-line/output.ts';
+import { type CommandContext, UsageError } from '../lib/command-line/command.ts';
+import { connectOptions, hasBrokers } from '../lib/command-line/connection.ts';
+import { plural } from '../lib/command-line/output.ts';
 import { withoutSettings } from '../testing/process-cluster.ts';
 import { type BenchCluster, highwaterCluster } from './clusters.ts';
 import { LocalCluster } from './local-cluster.ts';

@@ -1,5 +1,5 @@
 /** Tables of text, for the terminal and for the report. */
-import { formatFigure } from '../shared/report/figures.ts';
+import { formatFigure } from '../lib/report/figures.ts';
 import { type BenchResult, type Row, type Spread, scenarioRows, totalOf } from './result.ts';
 
 export interface Table {

@@ -1,9 +1,9 @@
 /** Presents the default run: what each acks level buys and costs, as a picture, a table and a conclusion. */
 
 import { type Acks, acksLevels } from '../../proto/model/acks.ts';
-import { plural } from '../shared/command-line/output.ts';
-import type { BarChart } from '../shared/report/chart.ts';
-import { formatFigure } from '../shared/report/figures.ts';
+import { plural } from '../lib/command-line/output.ts';
+import type { BarChart } from '../lib/report/chart.ts';
+import { formatFigure } from '../lib/report/figures.ts';
 import { type NetworkPreset, networkPresets } from '../testing/network.ts';
 import { labelsFor, levelColors } from './labels.ts';
 import { cutOffMs } from './local-cluster.ts';

@@ -1,6 +1,6 @@
 /** Finds the reasons why the figures of a valid run may still mislead. */
-import { plural } from '../shared/command-line/output.ts';
-import { formatFigure } from '../shared/report/figures.ts';
+import { plural } from '../lib/command-line/output.ts';
+import { formatFigure } from '../lib/report/figures.ts';
 import type { ClusterFacts } from './clusters.ts';
 import type { RunSettings } from './plan.ts';
 import { type BenchResult, type Figures, type ScenarioRow, scenarioRows } from './result.ts';

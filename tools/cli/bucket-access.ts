@@ -16,13 +16,13 @@ import type { Client } from '../../client/client.ts';
 import type { RecordKind } from '../../proto/metadata/records.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import { parsePosition } from '../shared/command-line/arguments.ts';
+import { parsePosition } from '../lib/command-line/arguments.ts';
 import {
   type CommandContext,
   type CommandOption,
   commandClock,
   UsageError,
-} from '../shared/command-line/command.ts';
+} from '../lib/command-line/command.ts';
 
 export const fromOption: CommandOption = {
   name: 'from',

@@ -12,7 +12,7 @@ const interruptedExitCode = 130;
 /** How long buffered output may take to drain after an interrupt. */
 const drainTimeoutMs = 1_000;
 
-const { runCommandLine } = await import('../shared/command-line/command-line.ts');
+const { runCommandLine } = await import('../lib/command-line/command-line.ts');
 const stop = new AbortController();
 let firstSignalMs: number | undefined;
 for (const name of ['SIGINT', 'SIGTERM'] as const)

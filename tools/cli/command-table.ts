@@ -1,7 +1,7 @@
 /** The CLI's commands, in help order. Each one is loaded only when it runs. */
 
 import { compileEagerly } from '../../broker/main/v8-tuning.ts';
-import type { LazyCommand } from '../shared/command-line/command-line.ts';
+import type { LazyCommand } from '../lib/command-line/command-line.ts';
 
 /** Gives the name and summary of each command that a module exports. */
 function commandsIn<Key extends string>(

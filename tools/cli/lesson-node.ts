@@ -3,8 +3,8 @@
 import { loadConfig } from '../../broker/main/config.ts';
 import { createNodeRuntime } from '../../broker/main/node-runtime.ts';
 import { NodeReporter } from '../demo/lessons/harness/node-reporter.ts';
-import type { Command, CommandContext } from '../shared/command-line/command.ts';
-import { runCommandLine } from '../shared/command-line/command-line.ts';
+import type { Command, CommandContext } from '../lib/command-line/command.ts';
+import { runCommandLine } from '../lib/command-line/command-line.ts';
 import { joinParentNetwork } from '../testing/faults/process-network.ts';
 import { serve, serverCommand, throwAsUsageError } from './commands/server.ts';
 

@@ -5,9 +5,9 @@ import type { Client } from '../../client/client.ts';
 import { abbreviateList, formatPartition } from '../../client/metadata/cluster-view.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import { type CommandContext, commandClock } from '../shared/command-line/command.ts';
-import type { Output } from '../shared/command-line/output.ts';
-import { pollIntervalMs } from '../shared/command-line/progress.ts';
+import { type CommandContext, commandClock } from '../lib/command-line/command.ts';
+import type { Output } from '../lib/command-line/output.ts';
+import { pollIntervalMs } from '../lib/command-line/progress.ts';
 
 /** Consecutive blocked polls to tolerate, since a fenced node may be about to return. */
 const maxBlockedPolls = 20;

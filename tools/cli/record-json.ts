@@ -10,7 +10,7 @@ import { isUtf8 } from 'node:buffer';
 import type { ProducerRecord } from '../../client/records/producer-record.ts';
 import type { ReadRecord } from '../../client/records/read-record.ts';
 import type { RecordHeaders } from '../../proto/records/record-writer.ts';
-import { UsageError } from '../shared/command-line/command.ts';
+import { UsageError } from '../lib/command-line/command.ts';
 
 /**
  * `topic` and `offset` record where a line was consumed and are ignored on input. So is `partition`

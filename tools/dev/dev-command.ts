@@ -4,16 +4,16 @@ import { nodeSettings } from '../../broker/config/node-settings.ts';
 import { nodeFileSystem } from '../../broker/storage/disk/node-file-system.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { whenAborted } from '../../proto/runtime/abort.ts';
-import { parseBoundedInteger } from '../shared/command-line/arguments.ts';
+import { parseBoundedInteger } from '../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   exitCodes,
   UsageError,
-} from '../shared/command-line/command.ts';
-import { defaultBrokers } from '../shared/command-line/default-brokers.ts';
-import type { Output } from '../shared/command-line/output.ts';
-import { configOption, parseSettings } from '../shared/command-line/settings.ts';
+} from '../lib/command-line/command.ts';
+import { defaultBrokers } from '../lib/command-line/default-brokers.ts';
+import type { Output } from '../lib/command-line/output.ts';
+import { configOption, parseSettings } from '../lib/command-line/settings.ts';
 import { Cluster } from '../testing/cluster.ts';
 import { distanceWarnings } from '../testing/distance-warnings.ts';
 import { ProcessNetwork } from '../testing/faults/process-network.ts';

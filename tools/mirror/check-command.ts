@@ -3,8 +3,8 @@
 import { validateName } from '../../proto/model/access/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits/limits.ts';
-import { type Command, type CommandContext, exitCodes } from '../shared/command-line/command.ts';
-import { plural } from '../shared/command-line/output.ts';
+import { type Command, type CommandContext, exitCodes } from '../lib/command-line/command.ts';
+import { plural } from '../lib/command-line/output.ts';
 import {
   type Clusters,
   describeRefusedGroup,

@@ -14,8 +14,8 @@ import { guardLockFor, type MirrorPhase } from '../../proto/model/settings/topic
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { retry } from '../../proto/runtime/retry.ts';
-import { checkKafkaResult, isKafkaError } from '../shared/kafka-client/errors.ts';
-import { type KafkaClient, kafkaTimeoutMs } from '../shared/kafka-client/kafka-client.ts';
+import { checkKafkaResult, isKafkaError } from '../lib/kafka-client/errors.ts';
+import { type KafkaClient, kafkaTimeoutMs } from '../lib/kafka-client/kafka-client.ts';
 import { type GroupOffset, type GroupState, planCommits, planRemovals } from './core/progress.ts';
 import {
   type CopyChoices,

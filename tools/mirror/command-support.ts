@@ -7,22 +7,22 @@ import { topicSettings, validateTopicSetting } from '../../proto/model/settings/
 import { loadCompression } from '../../proto/records/compression/codecs.ts';
 import { compressionNames } from '../../proto/records/compression-id.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
-import { integerOption } from '../shared/command-line/arguments.ts';
+import { integerOption } from '../lib/command-line/arguments.ts';
 import {
   type CommandContext,
   type CommandOption,
   exitCodes,
   UsageError,
-} from '../shared/command-line/command.ts';
-import { clusterOptions, connectOptions, withClient } from '../shared/command-line/connection.ts';
+} from '../lib/command-line/command.ts';
+import { clusterOptions, connectOptions, withClient } from '../lib/command-line/connection.ts';
 import {
   kafkaConnectOptions,
   kafkaOptions,
   overKafkaProtocol,
-} from '../shared/command-line/kafka-connection.ts';
-import { plural } from '../shared/command-line/output.ts';
-import { configOption, parseSettings } from '../shared/command-line/settings.ts';
-import { KafkaClient } from '../shared/kafka-client/kafka-client.ts';
+} from '../lib/command-line/kafka-connection.ts';
+import { plural } from '../lib/command-line/output.ts';
+import { configOption, parseSettings } from '../lib/command-line/settings.ts';
+import { KafkaClient } from '../lib/kafka-client/kafka-client.ts';
 import { Clusters, type TopicChoices } from './clusters.ts';
 
 /** The options of every mirror command. `topics` completes the description of --topics. */

@@ -18,8 +18,8 @@ import { isReservedTopicName, kafkaOffsetsTopic } from '../../proto/metadata/top
 import { type Acl, validateName, validatePrincipal } from '../../proto/model/access/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import { checkKafkaResult, toKafkaError } from '../shared/kafka-client/errors.ts';
-import type { KafkaClient } from '../shared/kafka-client/kafka-client.ts';
+import { checkKafkaResult, toKafkaError } from '../lib/kafka-client/errors.ts';
+import type { KafkaClient } from '../lib/kafka-client/kafka-client.ts';
 import type { SourceAcls, UnsupportedAcl } from './core/acls.ts';
 import type { GroupState } from './core/progress.ts';
 import type { SourceSetting, SourceTopic } from './core/topics.ts';

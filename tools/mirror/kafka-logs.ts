@@ -6,8 +6,8 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { abortError, listenForAbort, throwIfAborted } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { endOfTick } from '../../proto/runtime/tick.ts';
-import { checkKafkaResult, toKafkaError } from '../shared/kafka-client/errors.ts';
-import type { KafkaClient } from '../shared/kafka-client/kafka-client.ts';
+import { checkKafkaResult, toKafkaError } from '../lib/kafka-client/errors.ts';
+import type { KafkaClient } from '../lib/kafka-client/kafka-client.ts';
 import { type Fetched, hasWholeBatch } from './core/committed-batches.ts';
 import { type Bounds, partitionName } from './core/progress.ts';
 

@@ -10,15 +10,15 @@ import { limits } from '../../proto/model/limits/limits.ts';
 import { parseAddress } from '../../proto/model/network/host-port.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
-import { durationOption, parseInteger } from '../shared/command-line/arguments.ts';
+import { durationOption, parseInteger } from '../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   exitCodes,
   UsageError,
-} from '../shared/command-line/command.ts';
-import { plural } from '../shared/command-line/output.ts';
-import { toBaseUnit } from '../shared/command-line/units.ts';
+} from '../lib/command-line/command.ts';
+import { plural } from '../lib/command-line/output.ts';
+import { toBaseUnit } from '../lib/command-line/units.ts';
 import type { Clusters } from './clusters.ts';
 import {
   groupsOption,

@@ -2,9 +2,9 @@
 
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import { durationOption } from '../shared/command-line/arguments.ts';
-import { type Command, type CommandContext, exitCodes } from '../shared/command-line/command.ts';
-import { plural } from '../shared/command-line/output.ts';
+import { durationOption } from '../lib/command-line/arguments.ts';
+import { type Command, type CommandContext, exitCodes } from '../lib/command-line/command.ts';
+import { plural } from '../lib/command-line/output.ts';
 import type { Clusters } from './clusters.ts';
 import {
   groupsOption,

@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { checkDataFormat } from '../../broker/main/data-format.ts';
 import { makeDirectories, nodeFileSystem } from '../../broker/storage/disk/node-file-system.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { UsageError } from '../shared/command-line/command.ts';
+import { UsageError } from '../lib/command-line/command.ts';
 import { freePorts } from './free-ports.ts';
 
 export interface DevNode {

@@ -5,7 +5,7 @@
 
 import type { Acks, Client, Producer, ProducerOptions, Receipt } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { runOpenLoop, sharedNow } from '../shared/open-loop.ts';
+import { runOpenLoop, sharedNow } from '../lib/open-loop.ts';
 import { History } from './history.ts';
 
 export interface SteadyWriterOptions {

@@ -1,5 +1,5 @@
-import type { Command } from '../../../tools/shared/command-line/command.ts';
-import { type CommandHost, runCommand } from '../../../tools/shared/command-line/command-line.ts';
+import type { Command } from '../../../tools/lib/command-line/command.ts';
+import { type CommandHost, runCommand } from '../../../tools/lib/command-line/command-line.ts';
 import type { FakeCluster } from './fake-cluster.ts';
 
 export interface CommandResult {

@@ -5,7 +5,7 @@ import { clusterDrainCommand } from '../../../tools/cli/commands/cluster-drain.t
 import { clusterElectCommand } from '../../../tools/cli/commands/cluster-elect.ts';
 import { clusterRemoveCommand } from '../../../tools/cli/commands/cluster-remove.ts';
 import { clusterSpreadCommand } from '../../../tools/cli/commands/cluster-spread.ts';
-import type { Command } from '../../../tools/shared/command-line/command.ts';
+import type { Command } from '../../../tools/lib/command-line/command.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
 import { connectClient, createCluster, startCluster } from './setup.ts';
 

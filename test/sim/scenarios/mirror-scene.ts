@@ -2,10 +2,10 @@
 import { ok } from 'node:assert/strict';
 import type { Client } from '../../../client/client.ts';
 import type { TopicConfig } from '../../../proto/model/settings/topic-config.ts';
+import { KafkaClient } from '../../../tools/lib/kafka-client/kafka-client.ts';
 import { Clusters, type ClustersOptions } from '../../../tools/mirror/clusters.ts';
 import { Mirror, type MirrorOptions } from '../../../tools/mirror/mirror.ts';
 import { inspect, partitionsOf } from '../../../tools/mirror/promotion.ts';
-import { KafkaClient } from '../../../tools/shared/kafka-client/kafka-client.ts';
 import { connectWhenUp } from '../backup/disaster.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import type { ClusterSwarm } from '../cluster/swarm.ts';

@@ -3,7 +3,7 @@ import { peerKey } from '../../../proto/link/dial-scheduler.ts';
 import { clusterHealthCommand } from '../../../tools/cli/commands/cluster-health.ts';
 import { clusterReplaceCommand } from '../../../tools/cli/commands/cluster-replace.ts';
 import { clusterSpreadCommand } from '../../../tools/cli/commands/cluster-spread.ts';
-import type { Command } from '../../../tools/shared/command-line/command.ts';
+import type { Command } from '../../../tools/lib/command-line/command.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
 import type { ClusterSwarm } from '../cluster/swarm.ts';
 import { startCluster } from './setup.ts';

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { formatFigure } from '../../../tools/shared/report/figures.ts';
+import { formatFigure } from '../../../tools/lib/report/figures.ts';
 import { startCluster } from '../../../tools/testing/cluster.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { briefly, runBench } from '../../support/run-bench.ts';

@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { Kafka, logLevel } from 'kafkajs';
 import type { Browser } from 'playwright-core';
 import { expect } from 'vitest';
-import { defaultBrokers } from '../../../tools/shared/command-line/default-brokers.ts';
+import { defaultBrokers } from '../../../tools/lib/command-line/default-brokers.ts';
 import { builtCommand } from '../../support/built-command.ts';
 import { readProjectFile, root } from '../../support/repository.ts';
 import { killLeader, recover, shrinkIsr, startTraffic } from './demo-buttons.ts';

@@ -11,7 +11,7 @@ import {
   transactionsTopic,
 } from '../../../proto/metadata/topic-name.ts';
 import { limits } from '../../../proto/model/limits/limits.ts';
-import { formatFigure } from '../../../tools/shared/report/figures.ts';
+import { formatFigure } from '../../../tools/lib/report/figures.ts';
 import { until } from '../../../tools/testing/cluster-view.ts';
 import { evidenceDirectory, summarizeViolations } from '../../support/evidence.ts';
 import { ProcessCluster, type ProcessNode } from '../../support/process-cluster.ts';

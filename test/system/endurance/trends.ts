@@ -1,5 +1,5 @@
 /** Decides whether what a cluster uses has levelled off. */
-import { median } from '../../../tools/shared/report/figures.ts';
+import { median } from '../../../tools/lib/report/figures.ts';
 
 export interface Gauge {
   /**

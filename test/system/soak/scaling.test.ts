@@ -7,7 +7,7 @@ import { clusterHealthCommand } from '../../../tools/cli/commands/cluster-health
 import { clusterRemoveCommand } from '../../../tools/cli/commands/cluster-remove.ts';
 import { clusterReplaceCommand } from '../../../tools/cli/commands/cluster-replace.ts';
 import { clusterSpreadCommand } from '../../../tools/cli/commands/cluster-spread.ts';
-import type { Command } from '../../../tools/shared/command-line/command.ts';
+import type { Command } from '../../../tools/lib/command-line/command.ts';
 import { freePorts } from '../../../tools/testing/free-ports.ts';
 import { ProcessCluster } from '../../../tools/testing/process-cluster.ts';
 import { ProcessNode } from '../../../tools/testing/process-node.ts';

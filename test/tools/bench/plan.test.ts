@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { benchCommand } from '../../../tools/bench/bench-command.ts';
 import { type Plan, parsePlan } from '../../../tools/bench/plan.ts';
-import { parseArguments } from '../../../tools/shared/command-line/arguments.ts';
-import type { CommandContext } from '../../../tools/shared/command-line/command.ts';
+import { parseArguments } from '../../../tools/lib/command-line/arguments.ts';
+import type { CommandContext } from '../../../tools/lib/command-line/command.ts';
 
 function plan(line: string, namedCluster?: string): Plan {
   const { values } = parseArguments(benchCommand, line.split(' ').filter(Boolean));

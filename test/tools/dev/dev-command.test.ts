@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { nodeFileSystem } from '../../../broker/storage/disk/node-file-system.ts';
 import { connect } from '../../../client/connect.ts';
 import { createDevCommand } from '../../../tools/dev/dev-command.ts';
-import { runCommand } from '../../../tools/shared/command-line/command-line.ts';
+import { runCommand } from '../../../tools/lib/command-line/command-line.ts';
 import { startCluster } from '../../../tools/testing/cluster.ts';
 import { devLayout } from '../../../tools/testing/layout.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';

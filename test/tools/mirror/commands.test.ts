@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 import { commands } from '../../../tools/cli/command-table.ts';
-import { runCommandLine } from '../../../tools/shared/command-line/command-line.ts';
+import { runCommandLine } from '../../../tools/lib/command-line/command-line.ts';
 import { startCluster } from '../../../tools/testing/cluster.ts';
 import { freePorts } from '../../../tools/testing/free-ports.ts';
 import {

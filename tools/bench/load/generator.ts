@@ -2,7 +2,7 @@
 import { pathToFileURL } from 'node:url';
 import type { ConnectOptions } from '../../../client/connect.ts';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
-import type { KafkaClientOptions } from '../../shared/kafka-client/kafka-client.ts';
+import type { KafkaClientOptions } from '../../lib/kafka-client/kafka-client.ts';
 import type { ReadLoad, ReadResult } from './read-load.ts';
 import { startWorker, type Worker } from './worker.ts';
 import type { WriteLoad, WriteResult, WriterSpec } from './write-load.ts';

@@ -2,9 +2,9 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
-import { BatchProducer } from '../../shared/kafka-client/batch-producer.ts';
-import { readBatches } from '../../shared/kafka-client/batch-reader.ts';
-import { KafkaClient, type KafkaClientOptions } from '../../shared/kafka-client/kafka-client.ts';
+import { BatchProducer } from '../../lib/kafka-client/batch-producer.ts';
+import { readBatches } from '../../lib/kafka-client/batch-reader.ts';
+import { KafkaClient, type KafkaClientOptions } from '../../lib/kafka-client/kafka-client.ts';
 import type { LoadClient } from './load-client.ts';
 
 export function kafkaLoadClient(options: KafkaClientOptions): LoadClient {

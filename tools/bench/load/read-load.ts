@@ -1,7 +1,7 @@
 /** Reads the records of a load, tallies them, and measures their end-to-end latency. */
 import { loadCompression } from '../../../proto/records/compression/codecs.ts';
 import type { CompressionName } from '../../../proto/records/compression-id.ts';
-import { sharedNow } from '../../shared/open-loop.ts';
+import { sharedNow } from '../../lib/open-loop.ts';
 import { type Effort, measureEffort } from './effort.ts';
 import { LatencyHistogram } from './latency-histogram.ts';
 import type { LoadClient, ReadSource } from './load-client.ts';

@@ -1,7 +1,7 @@
 /** Writes a load through several producers, and measures it. It stops at the first failed send. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { runOpenLoop, sharedNow } from '../../shared/open-loop.ts';
+import { runOpenLoop, sharedNow } from '../../lib/open-loop.ts';
 import { type Effort, measureEffort } from './effort.ts';
 import { LatencyHistogram } from './latency-histogram.ts';
 import type { LoadClient, LoadProducer, ProducerSpec } from './load-client.ts';

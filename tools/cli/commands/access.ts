@@ -13,18 +13,18 @@ import {
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { usedRatio } from '../../../proto/model/limits/client-state.ts';
 import { hasLimits, quotaLimitNames } from '../../../proto/model/limits/quotas.ts';
-import { integerOption, parseInteger } from '../../shared/command-line/arguments.ts';
+import { integerOption, parseInteger } from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   type CommandOption,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { plural } from '../../shared/command-line/output.ts';
-import { confirmDeletion, readSecret, yesOption } from '../../shared/command-line/stdin.ts';
-import { toBaseUnit } from '../../shared/command-line/units.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { plural } from '../../lib/command-line/output.ts';
+import { confirmDeletion, readSecret, yesOption } from '../../lib/command-line/stdin.ts';
+import { toBaseUnit } from '../../lib/command-line/units.ts';
 
 const namedTypes = ['topic', 'group', 'transactional-id', 'lock'] as const;
 

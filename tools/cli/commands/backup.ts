@@ -9,15 +9,15 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { ClusterId } from '../../../proto/model/ids.ts';
 import { encodeTopicConfig } from '../../../proto/model/settings/topic-config.ts';
 import { backsUpRecords, readTopicSettings } from '../../../proto/model/settings/topic-settings.ts';
-import { durationOption, parseInteger } from '../../shared/command-line/arguments.ts';
+import { durationOption, parseInteger } from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   commandClock,
   exitCodes,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { plural } from '../../shared/command-line/output.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { plural } from '../../lib/command-line/output.ts';
 import {
   atOption,
   findOwnBucket,

@@ -1,14 +1,14 @@
 /** `highwater cluster diagnose`: writes one archive that describes the cluster, for a bug report. */
 import { existsSync, writeFileSync } from 'node:fs';
 import { type Diagnostics, DiagnosticsCollector } from '../../../client/admin/diagnostics.ts';
-import { durationOption } from '../../shared/command-line/arguments.ts';
+import { durationOption } from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   commandClock,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
 import { createTarGz } from '../tar.ts';
 
 export const clusterDiagnoseCommand: Command = {

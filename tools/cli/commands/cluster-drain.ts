@@ -2,11 +2,11 @@
 
 import type { DecommissionProgress, DrainProgress } from '../../../client/admin/reassignments.ts';
 import type { Client } from '../../../client/client.ts';
-import { nodeArgument } from '../../shared/command-line/arguments.ts';
-import { type Command, type CommandContext, exitCodes } from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { plural } from '../../shared/command-line/output.ts';
-import { pollUntilZero } from '../../shared/command-line/progress.ts';
+import { nodeArgument } from '../../lib/command-line/arguments.ts';
+import { type Command, type CommandContext, exitCodes } from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { plural } from '../../lib/command-line/output.ts';
+import { pollUntilZero } from '../../lib/command-line/progress.ts';
 
 /** Consecutive blocked polls to tolerate, since a replica may be about to rejoin the ISR. */
 const maxBlockedPolls = 20;

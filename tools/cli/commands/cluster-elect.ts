@@ -13,16 +13,16 @@ import {
   integerOption,
   parseNodeList,
   partitionArgument,
-} from '../../shared/command-line/arguments.ts';
+} from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   commandClock,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import type { Output } from '../../shared/command-line/output.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import type { Output } from '../../lib/command-line/output.ts';
 import { compareWithBackup } from './elect-backup.ts';
 
 /** A transfer normally takes milliseconds, but up to a session timeout if the leader hangs. */

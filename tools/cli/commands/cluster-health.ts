@@ -4,16 +4,16 @@ import { describeAge } from '../../../client/admin/backup-admin.ts';
 import type { ClusterHealth } from '../../../client/admin/health.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
-import { integerOption } from '../../shared/command-line/arguments.ts';
+import { integerOption } from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   commandClock,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { pollIntervalMs } from '../../shared/command-line/progress.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { pollIntervalMs } from '../../lib/command-line/progress.ts';
 
 type Verdict = Pick<ClusterHealth, 'status' | 'problems' | 'notes' | 'backup'>;
 

@@ -1,8 +1,8 @@
 /** `highwater cluster log-level`: shows or changes the log level of running nodes. */
 import { logLevels } from '../../../proto/runtime/logger.ts';
-import { parseNodeList } from '../../shared/command-line/arguments.ts';
-import { type Command, exitCodes, UsageError } from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
+import { parseNodeList } from '../../lib/command-line/arguments.ts';
+import { type Command, exitCodes, UsageError } from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
 
 const choices = [...logLevels, 'reset'] as const;
 

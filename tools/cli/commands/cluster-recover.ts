@@ -32,7 +32,7 @@ import {
   type CommandContext,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
+} from '../../lib/command-line/command.ts';
 
 export const clusterRecoverCommand: Command = {
   options: [

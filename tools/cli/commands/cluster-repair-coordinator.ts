@@ -1,8 +1,8 @@
 /** `highwater cluster repair-coordinator`: discards the records that keep a coordinator from loading. */
 
-import { partitionArgument } from '../../shared/command-line/arguments.ts';
-import { type Command, exitCodes } from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
+import { partitionArgument } from '../../lib/command-line/arguments.ts';
+import { type Command, exitCodes } from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
 
 export const clusterRepairCoordinatorCommand: Command = {
   positionals: ['<topic/partition>'],

@@ -7,17 +7,17 @@ import type { ClusterInfo, VoterInfo } from '../../../client/admin/cluster-admin
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { retry } from '../../../proto/runtime/retry.ts';
-import { integerOption, parseNodeList } from '../../shared/command-line/arguments.ts';
+import { integerOption, parseNodeList } from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   commandClock,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { plural } from '../../shared/command-line/output.ts';
-import { pollIntervalMs, pollUntilZero } from '../../shared/command-line/progress.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { plural } from '../../lib/command-line/output.ts';
+import { pollIntervalMs, pollUntilZero } from '../../lib/command-line/progress.ts';
 
 /** Consecutive polls to tolerate in which no lagging replica has a leader, as in an election. */
 const maxLeaderlessPolls = 20;

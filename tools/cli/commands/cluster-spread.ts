@@ -3,10 +3,10 @@
 import type { SpreadPlan } from '../../../client/admin/core/spread-plan.ts';
 import type { Client } from '../../../client/client.ts';
 import { abbreviateList, formatPartition } from '../../../client/metadata/cluster-view.ts';
-import { integerOption } from '../../shared/command-line/arguments.ts';
-import { type Command, type CommandContext, exitCodes } from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { type Output, plural } from '../../shared/command-line/output.ts';
+import { integerOption } from '../../lib/command-line/arguments.ts';
+import { type Command, type CommandContext, exitCodes } from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { type Output, plural } from '../../lib/command-line/output.ts';
 import { ReassignmentRunner } from '../reassignment-runner.ts';
 
 const balancedMessage = 'Nothing to reassign: the active brokers are balanced.';

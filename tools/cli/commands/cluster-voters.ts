@@ -3,16 +3,16 @@
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
-import { parseNodeId } from '../../shared/command-line/arguments.ts';
+import { parseNodeId } from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   commandClock,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { warnIfStale } from '../../shared/command-line/progress.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { warnIfStale } from '../../lib/command-line/progress.ts';
 
 export const clusterVotersCommand: Command = {
   positionals: ['[list|add|remove|transfer]', '[node]'],

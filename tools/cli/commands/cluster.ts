@@ -10,11 +10,11 @@ import {
   parseInteger,
   parseNodeList,
   partitionArgument,
-} from '../../shared/command-line/arguments.ts';
-import { type Command, exitCodes, UsageError } from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import type { Output, Row } from '../../shared/command-line/output.ts';
-import { warnIfStale } from '../../shared/command-line/progress.ts';
+} from '../../lib/command-line/arguments.ts';
+import { type Command, exitCodes, UsageError } from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import type { Output, Row } from '../../lib/command-line/output.ts';
+import { warnIfStale } from '../../lib/command-line/progress.ts';
 
 export const clusterDescribeCommand: Command = {
   options: clusterOptions,

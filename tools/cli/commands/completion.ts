@@ -1,13 +1,13 @@
 /** `highwater completion`: generates shell completion scripts from the command table. */
 
-import { commonOptions } from '../../shared/command-line/arguments.ts';
+import { commonOptions } from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   exitCodes,
   type NamedCommand,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { type LazyCommand, loadCommand } from '../../shared/command-line/command-line.ts';
+} from '../../lib/command-line/command.ts';
+import { type LazyCommand, loadCommand } from '../../lib/command-line/command-line.ts';
 
 const shells = ['bash', 'zsh', 'fish'] as const;
 type Shell = (typeof shells)[number];

@@ -14,15 +14,15 @@ import {
   parseInteger,
   positionGrammar,
   positionOption,
-} from '../../shared/command-line/arguments.ts';
+} from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { reportFencedReplica, reportLeaderless } from '../../shared/command-line/progress.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { reportFencedReplica, reportLeaderless } from '../../lib/command-line/progress.ts';
 import { formatRecordJson } from '../record-json.ts';
 
 const formats = ['value', 'key-value', 'json'] as const;

@@ -4,7 +4,7 @@ import type { LossPreviewInfo } from '../../../client/admin/cluster-admin.ts';
 import type { Client } from '../../../client/client.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { groupsTopic, queuesTopic } from '../../../proto/metadata/topic-name.ts';
-import type { CommandContext } from '../../shared/command-line/command.ts';
+import type { CommandContext } from '../../lib/command-line/command.ts';
 
 interface Election {
   readonly partition: number;

@@ -10,7 +10,7 @@ import {
   integerOption,
   positionGrammar,
   positionOption,
-} from '../../shared/command-line/arguments.ts';
+} from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
@@ -18,16 +18,16 @@ import {
   commandClock,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { plural } from '../../shared/command-line/output.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { plural } from '../../lib/command-line/output.ts';
 import {
   configOption,
   parseSettingChanges,
   printSettings,
   resetSettingOption,
-} from '../../shared/command-line/settings.ts';
-import { confirmDeletion, yesOption } from '../../shared/command-line/stdin.ts';
+} from '../../lib/command-line/settings.ts';
+import { confirmDeletion, yesOption } from '../../lib/command-line/stdin.ts';
 
 /** How long `group list` spends on measuring lag. */
 const lagTimeoutMs = 10_000;

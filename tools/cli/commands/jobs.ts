@@ -2,10 +2,10 @@
 
 import { formatJobId } from '../../../client/admin/queues/job-id.ts';
 import { type JobInfo, jobStates } from '../../../client/admin/queues/job-list.ts';
-import { choiceOption, integerOption } from '../../shared/command-line/arguments.ts';
-import { type Command, exitCodes } from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import type { Row } from '../../shared/command-line/output.ts';
+import { choiceOption, integerOption } from '../../lib/command-line/arguments.ts';
+import { type Command, exitCodes } from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import type { Row } from '../../lib/command-line/output.ts';
 
 const stateColumns = {
   waiting: ['addedAt'],

@@ -7,16 +7,16 @@ import type { Lock } from '../../../client/lock/lock.ts';
 import type { LockClaimInfo } from '../../../client/lock/lock-admin.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Timer } from '../../../proto/runtime/clock.ts';
-import { durationOption } from '../../shared/command-line/arguments.ts';
+import { durationOption } from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   commandClock,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { plural } from '../../shared/command-line/output.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { plural } from '../../lib/command-line/output.ts';
 
 const claimColumns = ['token', 'value', 'clientId', 'principal', 'ttlMs', 'since'] as const;
 /** EX_TEMPFAIL, so that scripts can tell a busy lock from a failed command. */

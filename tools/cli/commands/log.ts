@@ -23,8 +23,8 @@ import {
   type CommandContext,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { plural, type Row } from '../../shared/command-line/output.ts';
+} from '../../lib/command-line/command.ts';
+import { plural, type Row } from '../../lib/command-line/output.ts';
 import { recordFields } from '../record-json.ts';
 
 const dataOption = {

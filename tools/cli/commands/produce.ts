@@ -14,18 +14,18 @@ import {
   durationOption,
   integerOption,
   parsePairs,
-} from '../../shared/command-line/arguments.ts';
+} from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   commandClock,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { plural } from '../../shared/command-line/output.ts';
-import { createRetryReporter, interruptGraceMs } from '../../shared/command-line/progress.ts';
-import { readStdin, splitLines } from '../../shared/command-line/stdin.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { plural } from '../../lib/command-line/output.ts';
+import { createRetryReporter, interruptGraceMs } from '../../lib/command-line/progress.ts';
+import { readStdin, splitLines } from '../../lib/command-line/stdin.ts';
 import { parseRecordJson } from '../record-json.ts';
 
 const formats = ['lines', 'ndjson'] as const;

@@ -5,20 +5,15 @@ import {
   type CommandContext,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { parseBrokers, readPem } from '../../shared/command-line/connection.ts';
+} from '../../lib/command-line/command.ts';
+import { parseBrokers, readPem } from '../../lib/command-line/connection.ts';
 import {
   loadProfiles,
   profileVariables,
   requireProfile,
   saveProfiles,
-} from '../../shared/command-line/profiles.ts';
-import {
-  confirmDeletion,
-  readLine,
-  readSecret,
-  yesOption,
-} from '../../shared/command-line/stdin.ts';
+} from '../../lib/command-line/profiles.ts';
+import { confirmDeletion, readLine, readSecret, yesOption } from '../../lib/command-line/stdin.ts';
 
 export const profileSetCommand: Command = {
   positionals: ['<name>'],

@@ -10,7 +10,7 @@ import {
   durationOption,
   integerOption,
   parseInteger,
-} from '../../shared/command-line/arguments.ts';
+} from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
@@ -18,16 +18,16 @@ import {
   commandClock,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { plural, type Row } from '../../shared/command-line/output.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { plural, type Row } from '../../lib/command-line/output.ts';
 import {
   configOption,
   parseSettingChanges,
   resetSettingOption,
-} from '../../shared/command-line/settings.ts';
-import { confirmDeletion, yesOption } from '../../shared/command-line/stdin.ts';
-import { toBaseUnit } from '../../shared/command-line/units.ts';
+} from '../../lib/command-line/settings.ts';
+import { confirmDeletion, yesOption } from '../../lib/command-line/stdin.ts';
+import { toBaseUnit } from '../../lib/command-line/units.ts';
 import { parseReset, resetOptions } from './group.ts';
 
 /** How long `queue list` spends on counting jobs. */

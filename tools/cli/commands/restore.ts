@@ -17,10 +17,10 @@ import {
   commandClock,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { plural, type Row } from '../../shared/command-line/output.ts';
-import { configOption, parseSettings } from '../../shared/command-line/settings.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { plural, type Row } from '../../lib/command-line/output.ts';
+import { configOption, parseSettings } from '../../lib/command-line/settings.ts';
 import {
   atOption,
   bucketName,

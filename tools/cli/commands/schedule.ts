@@ -1,6 +1,6 @@
 /** `highwater schedule list`. */
-import { type Command, exitCodes } from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
+import { type Command, exitCodes } from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
 import { formatTime, toCell } from './jobs.ts';
 
 export const scheduleListCommand: Command = {

@@ -14,24 +14,24 @@ import {
   topicDefaultSettings,
 } from '../../../proto/model/settings/topic-defaults.ts';
 import { acceptedTopicSettings } from '../../../proto/model/settings/topic-settings.ts';
-import { integerOption, parseNodeList } from '../../shared/command-line/arguments.ts';
+import { integerOption, parseNodeList } from '../../lib/command-line/arguments.ts';
 import {
   type Command,
   type CommandContext,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
-import { plural } from '../../shared/command-line/output.ts';
-import { warnIfStale } from '../../shared/command-line/progress.ts';
+} from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
+import { plural } from '../../lib/command-line/output.ts';
+import { warnIfStale } from '../../lib/command-line/progress.ts';
 import {
   configOption,
   parseSettingChanges,
   parseSettings,
   printSettings,
   resetSettingOption,
-} from '../../shared/command-line/settings.ts';
-import { confirmDeletion, yesOption } from '../../shared/command-line/stdin.ts';
+} from '../../lib/command-line/settings.ts';
+import { confirmDeletion, yesOption } from '../../lib/command-line/stdin.ts';
 import { ReassignmentRunner } from '../reassignment-runner.ts';
 
 const settingOption = configOption(

@@ -1,7 +1,7 @@
 /** `highwater transaction list|describe|abort`. */
 import type { TransactionSummary } from '../../../client/admin/transaction-admin.ts';
-import { type Command, exitCodes } from '../../shared/command-line/command.ts';
-import { clusterOptions, withClient } from '../../shared/command-line/connection.ts';
+import { type Command, exitCodes } from '../../lib/command-line/command.ts';
+import { clusterOptions, withClient } from '../../lib/command-line/connection.ts';
 
 export const transactionListCommand: Command = {
   options: [

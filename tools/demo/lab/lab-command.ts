@@ -1,7 +1,7 @@
 /** `highwater lab`: writes the failure lab, which the build has made into one HTML file. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
-import { type Command, exitCodes } from '../../shared/command-line/command.ts';
+import { type Command, exitCodes } from '../../lib/command-line/command.ts';
 
 export const labCommand: Command = {
   options: [

@@ -3,7 +3,7 @@
  */
 
 import type { Acks } from '../../../client/index.ts';
-import { percentile } from '../../shared/report/figures.ts';
+import { percentile } from '../../lib/report/figures.ts';
 import { waitForLeader } from '../../testing/cluster-view.ts';
 import type { SteadyWriter } from '../../testing/steady-writer.ts';
 import { formatCount, formatMs } from '../recorder/wording.ts';

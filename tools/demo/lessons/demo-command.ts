@@ -7,8 +7,8 @@ import {
   type CommandContext,
   exitCodes,
   UsageError,
-} from '../../shared/command-line/command.ts';
-import { toJson } from '../../shared/command-line/output.ts';
+} from '../../lib/command-line/command.ts';
+import { toJson } from '../../lib/command-line/output.ts';
 import { detectStyle } from '../recorder/story.ts';
 import { type FinishedRun, type LazyLesson, playLesson } from './harness/lesson.ts';
 import { reportPage } from './harness/report.ts';

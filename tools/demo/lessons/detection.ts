@@ -2,7 +2,7 @@
  * Pauses a leader twice under session timeouts of 0.2, 2 and 10 s. A short timeout replaces a
  * leader that would have come back; a long one stalls producers for the whole pause.
  */
-import { plural } from '../../shared/command-line/output.ts';
+import { plural } from '../../lib/command-line/output.ts';
 import type { Lesson } from './harness/lesson.ts';
 import type { LessonCluster } from './harness/lesson-cluster.ts';
 

@@ -6,7 +6,7 @@
 
 import { type Client, Session } from '../../../client/index.ts';
 import type { TopicPartition } from '../../../proto/model/ids.ts';
-import { percentile } from '../../shared/report/figures.ts';
+import { percentile } from '../../lib/report/figures.ts';
 import { waitForLeader } from '../../testing/cluster-view.ts';
 import { formatCount, formatMs } from '../recorder/wording.ts';
 import type { Lesson } from './harness/lesson.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { Acks } from '../../../client/index.ts';
-import { median } from '../../shared/report/figures.ts';
+import { median } from '../../lib/report/figures.ts';
 import { partitionInfo, waitForLeader } from '../../testing/cluster-view.ts';
 import { formatMs } from '../recorder/wording.ts';
 import type { Lesson } from './harness/lesson.ts';

@@ -13,7 +13,7 @@ import {
   outcomeSentences,
   type Verdict,
 } from '../../console/lesson-messages.ts';
-import type { Output } from '../../shared/command-line/output.ts';
+import type { Output } from '../../lib/command-line/output.ts';
 import type { Recording } from './recording.ts';
 import { type Sentence } from './sentences.ts';
 import { formatList } from './wording.ts';

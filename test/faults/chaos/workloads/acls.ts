@@ -5,8 +5,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../../client/index.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import { BatchProducer } from '../../../../tools/shared/kafka-client/batch-producer.ts';
-import { KafkaClient } from '../../../../tools/shared/kafka-client/kafka-client.ts';
+import { BatchProducer } from '../../../../tools/lib/kafka-client/batch-producer.ts';
+import { KafkaClient } from '../../../../tools/lib/kafka-client/kafka-client.ts';
 import {
   createWorkloadTopic,
   type RunningWorkload,

@@ -6,8 +6,8 @@ import {
   validateTopicSetting,
 } from '../../../../proto/model/settings/topic-settings.ts';
 import { parseQuantity } from '../../../../proto/model/settings/units.ts';
-import { parsePosition } from '../../../../tools/shared/command-line/arguments.ts';
-import { parseProfiles } from '../../../../tools/shared/command-line/profiles.ts';
+import { parsePosition } from '../../../../tools/lib/command-line/arguments.ts';
+import { parseProfiles } from '../../../../tools/lib/command-line/profiles.ts';
 import type { FuzzTarget } from '../runner.ts';
 
 /** Node and topic settings. Input: one tab-separated name and value per line. */

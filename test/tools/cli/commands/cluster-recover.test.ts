@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { clusterRecoverCommand } from '../../../../tools/cli/commands/cluster-recover.ts';
-import { runCommand } from '../../../../tools/shared/command-line/command-line.ts';
+import { runCommand } from '../../../../tools/lib/command-line/command-line.ts';
 import { startSingleNode } from '../../../broker/main/single-node.ts';
 
 let data: string;

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { commands } from '../../../../tools/cli/command-table.ts';
 import { completionScript } from '../../../../tools/cli/commands/completion.ts';
-import { loadCommand } from '../../../../tools/shared/command-line/command-line.ts';
+import { loadCommand } from '../../../../tools/lib/command-line/command-line.ts';
 
 const loaded = await Promise.all(commands.map(loadCommand));
 

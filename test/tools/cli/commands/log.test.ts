@@ -8,8 +8,8 @@ import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { consumeCommand } from '../../../../tools/cli/commands/consume.ts';
 import { logDumpCommand, logVerifyCommand } from '../../../../tools/cli/commands/log.ts';
 import { parseRecordJson } from '../../../../tools/cli/record-json.ts';
-import type { Command } from '../../../../tools/shared/command-line/command.ts';
-import { runCommand } from '../../../../tools/shared/command-line/command-line.ts';
+import type { Command } from '../../../../tools/lib/command-line/command.ts';
+import { runCommand } from '../../../../tools/lib/command-line/command-line.ts';
 import { startSingleNode } from '../../../broker/main/single-node.ts';
 
 /** Creates a stopped node whose only log holds a record and a tombstone. */

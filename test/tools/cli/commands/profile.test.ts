@@ -9,8 +9,8 @@ import {
   profileUseCommand,
 } from '../../../../tools/cli/commands/profile.ts';
 import { topicListCommand } from '../../../../tools/cli/commands/topic.ts';
-import type { Command } from '../../../../tools/shared/command-line/command.ts';
-import { applyProfile } from '../../../../tools/shared/command-line/profiles.ts';
+import type { Command } from '../../../../tools/lib/command-line/command.ts';
+import { applyProfile } from '../../../../tools/lib/command-line/profiles.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 import { runSimulated } from '../../../client/support/run-command.ts';
 

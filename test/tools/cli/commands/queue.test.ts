@@ -17,7 +17,7 @@ import {
   queueResumeCommand,
 } from '../../../../tools/cli/commands/queue.ts';
 import { scheduleListCommand } from '../../../../tools/cli/commands/schedule.ts';
-import type { Command } from '../../../../tools/shared/command-line/command.ts';
+import type { Command } from '../../../../tools/lib/command-line/command.ts';
 import { startQueue } from '../../../client/queue/queue-cluster.ts';
 import { runSimulated } from '../../../client/support/run-command.ts';
 

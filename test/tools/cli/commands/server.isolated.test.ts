@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import { serve, serverCommand } from '../../../../tools/cli/commands/server.ts';
-import { runCommand } from '../../../../tools/shared/command-line/command-line.ts';
+import { runCommand } from '../../../../tools/lib/command-line/command-line.ts';
 import { freePorts } from '../../../../tools/testing/free-ports.ts';
 import { MemoryKeyValueStorage } from '../../../../tools/testing/virtual/memory-key-value.ts';
 import { singleNodeConfig, startSingleNode } from '../../../broker/main/single-node.ts';

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Recording } from '../../../../tools/demo/recorder/recording.ts';
 import { detectStyle, Story, wrapText } from '../../../../tools/demo/recorder/story.ts';
-import { createOutput } from '../../../../tools/shared/command-line/output.ts';
+import { createOutput } from '../../../../tools/lib/command-line/output.ts';
 
 function outputOf(columns?: number) {
   const sink = { write: () => true, once: () => undefined };

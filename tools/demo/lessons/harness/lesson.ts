@@ -8,7 +8,7 @@ import type {
   RecordedRun,
   Verdict,
 } from '../../../console/lesson-messages.ts';
-import { sharedNow } from '../../../shared/open-loop.ts';
+import { sharedNow } from '../../../lib/open-loop.ts';
 import { Recording } from '../../recorder/recording.ts';
 import { Story, type TerminalStyle } from '../../recorder/story.ts';
 import { Claims } from './claims.ts';

@@ -10,7 +10,7 @@ import type { RunningNode } from '../../../../broker/main/node.ts';
 import type { NodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import type { FileHandle, FileSystem } from '../../../../broker/storage/disk/file-system.ts';
 import type { LogFields, Logger } from '../../../../proto/runtime/logger.ts';
-import { sharedNow } from '../../../shared/open-loop.ts';
+import { sharedNow } from '../../../lib/open-loop.ts';
 import type { NodeReport } from '../../recorder/cluster-recorder.ts';
 import { type LoggedEvent, loggedEvent, NodeStates } from '../../recorder/node-states.ts';
 

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
 import type { LessonReport } from '../../../console/lesson-messages.ts';
-import { escapeHtml } from '../../../shared/report/page.ts';
+import { escapeHtml } from '../../../lib/report/page.ts';
 
 export function reportPage(report: LessonReport): string {
   const bundled = (name: string): string =>

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { formatFigure, median, percentile } from '../../../../tools/shared/report/figures.ts';
+import { formatFigure, median, percentile } from '../../../../tools/lib/report/figures.ts';
 
 it('summarizes samples by nearest rank, and shows a missing figure as a dash', () => {
   expect([0, 50, 99].map((percent) => percentile([5, 1, 3], percent))).toEqual([1, 3, 5]);

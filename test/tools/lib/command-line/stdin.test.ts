@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { splitLines } from '../../../../tools/shared/command-line/stdin.ts';
+import { splitLines } from '../../../../tools/lib/command-line/stdin.ts';
 
 async function allLines(chunks: readonly Uint8Array[]): Promise<string[]> {
   const lines: string[] = [];

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { consumeCommand } from '../../../../tools/cli/commands/consume.ts';
 import { groupResetCommand } from '../../../../tools/cli/commands/group.ts';
-import { parsePosition, parseTimestamp } from '../../../../tools/shared/command-line/arguments.ts';
+import { parsePosition, parseTimestamp } from '../../../../tools/lib/command-line/arguments.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 import { runSimulated } from '../../../client/support/run-command.ts';
 

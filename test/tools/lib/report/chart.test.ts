@@ -4,7 +4,7 @@ import {
   chartImage,
   chartSvg,
   type Point,
-} from '../../../../tools/shared/report/chart.ts';
+} from '../../../../tools/lib/report/chart.ts';
 
 function lines(points: readonly Point[], isLogarithmic = false): Chart {
   const scale = isLogarithmic && ({ logarithmic: 'y' } as const);

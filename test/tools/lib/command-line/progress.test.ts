@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { consumeCommand } from '../../../../tools/cli/commands/consume.ts';
 import { produceCommand } from '../../../../tools/cli/commands/produce.ts';
-import type { Command } from '../../../../tools/shared/command-line/command.ts';
-import { warningLogger } from '../../../../tools/shared/command-line/progress.ts';
+import type { Command } from '../../../../tools/lib/command-line/command.ts';
+import { warningLogger } from '../../../../tools/lib/command-line/progress.ts';
 import { FakeCluster, type FakeTopic } from '../../../client/support/fake-cluster.ts';
 import { runCaptured, runSimulated } from '../../../client/support/run-command.ts';
 

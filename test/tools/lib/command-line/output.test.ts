@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { createOutput } from '../../../../tools/shared/command-line/output.ts';
+import { createOutput } from '../../../../tools/lib/command-line/output.ts';
 
 /** Captures output. With `columns`, the sinks act as a terminal. */
 function captureOutput(columns?: number) {

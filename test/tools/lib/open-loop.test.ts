@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { runOpenLoop, sharedNow } from '../../../tools/shared/open-loop.ts';
+import { runOpenLoop, sharedNow } from '../../../tools/lib/open-loop.ts';
 
 describe('runOpenLoop', () => {
   it('times records that it sends late from when they were due', async () => {

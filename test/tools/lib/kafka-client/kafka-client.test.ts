@@ -5,12 +5,12 @@ import { connect } from '../../../../client/index.ts';
 import { openBatch } from '../../../../proto/records/open-batch.ts';
 import type { RecordCursor } from '../../../../proto/records/record-cursor.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
-import { BatchProducer } from '../../../../tools/shared/kafka-client/batch-producer.ts';
-import { readBatches } from '../../../../tools/shared/kafka-client/batch-reader.ts';
+import { BatchProducer } from '../../../../tools/lib/kafka-client/batch-producer.ts';
+import { readBatches } from '../../../../tools/lib/kafka-client/batch-reader.ts';
 import {
   KafkaClient,
   type KafkaClientOptions,
-} from '../../../../tools/shared/kafka-client/kafka-client.ts';
+} from '../../../../tools/lib/kafka-client/kafka-client.ts';
 import { startCluster } from '../../../../tools/testing/cluster.ts';
 import { partitionInfo } from '../../../../tools/testing/cluster-view.ts';
 import { password, startLoginNode } from '../../../broker/security/login/login-node.ts';

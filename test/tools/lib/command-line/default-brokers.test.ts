@@ -4,11 +4,11 @@ import { type AddressInfo, createServer, type Server } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { createClientRuntime } from '../../../../client/connect.ts';
 import { topicListCommand } from '../../../../tools/cli/commands/topic.ts';
-import { runCommand } from '../../../../tools/shared/command-line/command-line.ts';
+import { runCommand } from '../../../../tools/lib/command-line/command-line.ts';
 import {
   defaultBrokers,
   firstToAnswer,
-} from '../../../../tools/shared/command-line/default-brokers.ts';
+} from '../../../../tools/lib/command-line/default-brokers.ts';
 import { startCluster } from '../../../../tools/testing/cluster.ts';
 
 const refusing = '127.0.0.1:1';

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { commands } from '../../../../tools/cli/command-table.ts';
-import { parseArguments } from '../../../../tools/shared/command-line/arguments.ts';
-import { exitCodes } from '../../../../tools/shared/command-line/command.ts';
+import { parseArguments } from '../../../../tools/lib/command-line/arguments.ts';
+import { exitCodes } from '../../../../tools/lib/command-line/command.ts';
 import {
   commandHelp,
   loadCommand,
   runCommandLine,
-} from '../../../../tools/shared/command-line/command-line.ts';
+} from '../../../../tools/lib/command-line/command-line.ts';
 
 // Loaded outside the tests, because importing most of the product could exceed their timeout.
 const loadedCommands = await Promise.all(commands.map(loadCommand));
