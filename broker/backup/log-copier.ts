@@ -64,7 +64,7 @@ export class LogCopier {
     this.#context = context;
     this.#replica = replica;
     this.#leadership = leadership;
-    this.#truncationCount = replica.truncationCount;
+    this.#truncationCount = replica.truncations;
   }
 
   /** Brings a copy up to the last stable offset. Make one call at a time. */
@@ -93,7 +93,7 @@ export class LogCopier {
   /** At shutdown: appends the last committed records, although the replica may have stopped leading. */
   async copyTail(): Promise<void> {
     const current = this.#current;
-    if (current === undefined || this.#replica.truncationCount !== this.#truncationCount) return;
+    if (current === undefined || this.#replica.truncations !== this.#truncationCount) return;
     this.#isFinal = true;
     await this.#context.slots.small.run(() => this.#extend(current));
   }
@@ -163,7 +163,7 @@ export class LogCopier {
       endOffset,
       leaderEpoch: this.#leadership.epoch,
       logBytes: version === null ? value.logBytes : undefined,
-      epochs: this.#replica.log.history,
+      epochs: this.#replica.log.epochs,
       parts: [...value.parts, ...parts],
     };
     return { stored, ...(await stored.writeIndex(index, version)) };
@@ -183,10 +183,10 @@ export class LogCopier {
     let isAtEnd = from >= this.#stableEnd();
     for (let next = from; !isAtEnd;) {
       if (lane.mustYield(readMicros)) await lane.yield();
-      const below = this.#stableEnd();
+      const upTo = this.#stableEnd();
       const read = await this.#replica.log.borrow(next, {
         maxBytes: readBytes,
-        below,
+        upTo,
         isCommitted: true,
       });
       pending.push(Buffer.concat(hideTransactions(read).buffers));
@@ -194,7 +194,7 @@ export class LogCopier {
       if (read.bytes === 0)
         throw new HighwaterError('OFFSET_NOT_AVAILABLE', `offset ${next} is not readable yet`);
       next = read.endOffset;
-      isAtEnd = next >= below;
+      isAtEnd = next >= upTo;
       if (isAtEnd || totalLength(pending) >= partBytes) yield Buffer.concat(pending.splice(0));
     }
   }

@@ -161,7 +161,7 @@ function offsetsByTopic(node: NodeView): TopicTelemetry[] {
     topic.leading.push(epoch === undefined ? 0 : epoch + 1);
     topic.logStarts.push(replica.logStartOffset);
     topic.logEnds.push(replica.logEndOffset);
-    topic.storedEnds.push(replica.storedOffset);
+    topic.storedEnds.push(replica.storedEnd);
     topic.watermarks.push(replica.highWatermark);
     topic.sizes.push(replica.log.bytes);
     const remoteBytes = replica.isLeader ? replica.log.remote?.bytes : undefined;

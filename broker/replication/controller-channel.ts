@@ -109,7 +109,7 @@ export class ControllerChannel {
     const suspect = report.isSuspect || log.isDamaged;
     const { verifiedEpoch, storedEnd } = log.isDamaged ? intactPosition(log, report) : report;
     // Only unclean elections compare the epoch of the last record.
-    const last = log.history.findLast(({ startOffset }) => startOffset < storedEnd);
+    const last = log.epochs.findLast(({ startOffset }) => startOffset < storedEnd);
     const isRepeated = this.#openElections.get(replica) === leaderEpoch;
     (isRepeated ? this.#repeatedReports : this.#newReports).push({
       topicId,
@@ -119,7 +119,7 @@ export class ControllerChannel {
       storedEnd,
       lastEpoch: last?.epoch,
       lastEpochStart: last?.startOffset,
-      logStart: log.startOffset,
+      logStart: log.logStartOffset,
       suspect,
       repairing: log.isRepairing || undefined,
     });
@@ -233,6 +233,6 @@ type LogPosition = Pick<SendElectionReport, 'verifiedEpoch' | 'storedEnd'>;
 function intactPosition(log: ReplicaLog, { verifiedEpoch, storedEnd }: LogPosition): LogPosition {
   const end = offset(Math.min(storedEnd, log.intactEnd));
   // An epoch whose start is lost is no longer verified, or this remnant would beat a longer log.
-  const reached = epochAt(log.history, end) ?? leaderEpoch(0);
+  const reached = epochAt(log.epochs, end) ?? leaderEpoch(0);
   return { verifiedEpoch: reached < verifiedEpoch ? reached : verifiedEpoch, storedEnd: end };
 }

@@ -38,12 +38,12 @@ export function replicaProgress(
   nowMs: number,
   leaderSinceMs: number,
 ): ReplicaProgress[] {
-  const { role, log, watermark } = state;
+  const { role, log, highWatermark } = state;
   const own = {
     nodeId: state.self,
-    logEndOffset: log.end,
-    storedEnd: log.stored,
-    highWatermark: watermark,
+    logEndOffset: log.logEndOffset,
+    storedEnd: log.storedEnd,
+    highWatermark,
     lagBytes: 0,
     lagMs: 0,
   };
@@ -51,13 +51,13 @@ export function replicaProgress(
   const followers = Array.from(role.followers, ([nodeId, progress]) => {
     const sinceMs = Math.max(leaderSinceMs, behindSinceMs(state, progress) ?? nowMs);
     // The stored end counts only from the start of the epoch. Until then, show the log end.
-    const storedEnd = progress.storedEnd ?? progress.logEnd;
+    const storedEnd = progress.storedEnd ?? progress.logEndOffset;
     return {
       nodeId,
-      logEndOffset: progress.logEnd,
+      logEndOffset: progress.logEndOffset,
       storedEnd,
-      highWatermark: watermark,
-      lagBytes: storedEnd < log.end ? undefined : 0,
+      highWatermark,
+      lagBytes: storedEnd < log.logEndOffset ? undefined : 0,
       lagMs: Math.round(nowMs - sinceMs),
     };
   });
@@ -81,28 +81,28 @@ export function followerLags(
   return followers.map(({ nodeId }) => {
     const row = rows.find((candidate) => candidate.nodeId === nodeId);
     const end = row?.storedEnd ?? role.epochStart;
-    const from = end > log.start ? end : log.start;
+    const from = end > log.logStartOffset ? end : log.logStartOffset;
     const knownSinceMs = Math.max(leaderSinceMs, additions?.get(nodeId)?.atMs ?? 0);
     return {
       nodeId,
       from,
-      records: Math.max(0, log.end - from),
+      records: Math.max(0, log.logEndOffset - from),
       ms: row?.lagMs ?? Math.round(nowMs - knownSinceMs),
     };
   });
 }
 
-type MeasurableLog = Pick<ReplicaLog, 'endOffset' | 'bytesBetween'>;
+type MeasurableLog = Pick<ReplicaLog, 'logEndOffset' | 'bytesBetween'>;
 
 /** Measures each follower's lag in bytes. Omits those whose range is deleted or corrupt. */
 export async function measureLagBytes(
   log: MeasurableLog,
   storedEnds: ReadonlyMap<NodeId, Offset>,
 ): Promise<ReadonlyMap<NodeId, number>> {
-  const logEnd = log.endOffset;
+  const logEndOffset = log.logEndOffset;
   const results = await Promise.allSettled(
     Array.from(storedEnds, async ([node, from]) => {
-      const bytes = await log.bytesBetween(from, logEnd);
+      const bytes = await log.bytesBetween(from, logEndOffset);
       return [node, bytes] as const;
     }),
   );

@@ -152,11 +152,11 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     this.state = createPartition({
       self: nodeId,
       brokerEpoch,
-      logStart: log.logStartOffset,
-      logEnd: log.logEndOffset,
+      logStartOffset: log.logStartOffset,
+      logEndOffset: log.logEndOffset,
       storedEnd: log.storedEnd,
-      history: log.epochs,
-      watermark: log.highWatermark,
+      epochs: log.epochs,
+      highWatermark: log.highWatermark,
       verifiedEpoch: this.log.verifiedEpoch,
       isSuspect: committed.suspects.includes(nodeId) || this.log.isDamaged,
       forfeitedEpoch: inherited.forfeitedEpoch,
@@ -173,33 +173,33 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   get logStartOffset(): Offset {
-    const { remote, startOffset } = this.log;
-    return remote !== undefined && remote.startOffset < startOffset
+    const { remote, logStartOffset } = this.log;
+    return remote !== undefined && remote.startOffset < logStartOffset
       ? remote.startOffset
-      : startOffset;
+      : logStartOffset;
   }
 
   /** A deletion reaches the log before the core, and a reset reaches the core first. */
   get localStartOffset(): Offset {
-    return offset(Math.max(this.state.log.start, this.log.startOffset));
+    return offset(Math.max(this.state.log.logStartOffset, this.log.logStartOffset));
   }
 
   get logEndOffset(): Offset {
-    return this.state.log.end;
+    return this.state.log.logEndOffset;
   }
 
-  get storedOffset(): Offset {
-    return this.state.log.stored;
+  get storedEnd(): Offset {
+    return this.state.log.storedEnd;
   }
 
   get highWatermark(): Offset {
-    return this.state.watermark;
+    return this.state.highWatermark;
   }
 
   get lastStableOffset(): Offset {
     const { log, highWatermark } = this;
     if (!log.hasTransactions) return highWatermark;
-    return offset(Math.min(highWatermark, log.lastStableOffset ?? log.startOffset));
+    return offset(Math.min(highWatermark, log.lastStableOffset ?? log.logStartOffset));
   }
 
   get isHighWatermarkCurrent(): boolean {
@@ -210,7 +210,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     return latestOffset(this.state);
   }
 
-  get truncationCount(): number {
+  get truncations(): number {
     return this.state.log.truncations;
   }
 
@@ -284,16 +284,16 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     if (!this.isLeader) this.#lastReadMs = this.nowMs;
     this.#node.checkLease();
     const { state, log } = this;
-    if (log.remote === undefined || request.offset >= state.log.start)
+    if (log.remote === undefined || request.offset >= state.log.logStartOffset)
       return decideRead(state, request);
     return decideRemoteRead(state, log.remote.uploaded, request);
   }
 
   epochAt(at: Offset): LeaderEpoch | undefined {
-    const { start, history } = this.state.log;
-    const uploaded = at < start ? this.log.remote?.uploaded : undefined;
+    const { logStartOffset, epochs } = this.state.log;
+    const uploaded = at < logStartOffset ? this.log.remote?.uploaded : undefined;
     return epochAt(
-      uploaded !== undefined && at < uploaded.endOffset ? uploaded.epochs : history,
+      uploaded !== undefined && at < uploaded.endOffset ? uploaded.epochs : epochs,
       at,
     );
   }
@@ -309,7 +309,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
 
   storedBy(endOffset: Offset): NodeId[] {
     const { self, log, role } = this.state;
-    const nodes = log.stored >= endOffset ? [self] : [];
+    const nodes = log.storedEnd >= endOffset ? [self] : [];
     if (role.kind !== 'leader') return nodes;
     for (const [node, { storedEnd }] of role.followers)
       if (storedEnd !== undefined && storedEnd >= endOffset) nodes.push(node);
@@ -326,7 +326,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     const eligible = isUnderMinIsr ? assigned : (pending?.maximalIsr ?? committed.isr);
     // A semi-sync member outside the ISR can still win because of its records (rule elections-compare-logs).
     const others = [...eligible, ...committed.semiSyncMembers].filter((node) => node !== self);
-    return new Map(others.map((node) => [node, followers.get(node)?.logStart ?? 0]));
+    return new Map(others.map((node) => [node, followers.get(node)?.logStartOffset ?? 0]));
   }
 
   progress(): ReplicaProgress[] {
@@ -425,7 +425,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     if (adding.length + removing.length > 0 && isr.includes(this.nodeId)) {
       // A replica whose addition was cancelled keeps following until it is removed.
       const cancelled = removing.filter((node) => known?.has(node));
-      const now = { atMs: this.nowMs, logEnd: this.log.endOffset };
+      const now = { atMs: this.nowMs, logEndOffset: this.log.logEndOffset };
       this.#additions = new Map(
         [...adding, ...cancelled].map((node) => [node, known?.get(node) ?? now]),
       );
@@ -452,12 +452,12 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     // to catch up, and skipping one would delay retention by a whole check interval.
     const isFrequent = this.nowMs < this.#logStartMovedAtMs + joinWindowMs;
     if (isFrequent && this.#remainingPauseMs() > 0) return;
-    if ((await this.log.applyRetention(this.queueHold)) > this.state.log.start)
+    if ((await this.log.applyRetention(this.queueHold)) > this.state.log.logStartOffset)
       this.#onLogStartMoved();
   }
 
   appendReplicated(batches: ReplicatedBatches): boolean {
-    const { stream, leaderEpoch, baseOffset, watermark } = batches;
+    const { stream, leaderEpoch, baseOffset, highWatermark } = batches;
     const { role, isSuspect, metadata } = this.state;
     const run = validateBatches(batches, isSuspect && metadata?.settings.isCompacted === true);
     if (run === undefined) return false;
@@ -476,7 +476,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
       baseOffset,
       endOffset,
       epochs,
-      watermark,
+      highWatermark,
       // While the transactions are unknown, the log rejects the append anyway.
       missesMarker:
         run.hadMarkers &&
@@ -493,7 +493,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   onStored(end: Offset, truncations: number): void {
-    this.step({ kind: 'stored', end, truncations });
+    this.step({ kind: 'stored', storedEnd: end, truncations });
   }
 
   onFailure(failure: LogFailure): void {
@@ -666,7 +666,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
 
   #onLogStartMoved(): void {
     this.#logStartMovedAtMs = this.nowMs;
-    this.step({ kind: 'log-start', offset: this.log.startOffset });
+    this.step({ kind: 'log-start', offset: this.log.logStartOffset });
     this.#notifyFollowers();
     this.#notifyListeners();
   }

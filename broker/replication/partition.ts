@@ -27,7 +27,7 @@ export interface Partition {
   /** The offset of the next record. Includes appends that have not been written yet. */
   readonly logEndOffset: Offset;
   /** Records below this offset are durable under the topic's flush policy. */
-  readonly storedOffset: Offset;
+  readonly storedEnd: Offset;
   readonly highWatermark: Offset;
   /**
    * Every transaction that starts below this offset has its marker below the high watermark. Equals
@@ -42,7 +42,7 @@ export interface Partition {
   /** The high watermark, or undefined on a new leader until it is current (rule new-leader-withholds-end). */
   readonly latestOffset: Offset | undefined;
   /** Increases with every truncation, so that readers can discard what they read ahead. */
-  readonly truncationCount: number;
+  readonly truncations: number;
 
   /** The leader epoch in the last applied metadata, whichever broker leads. */
   readonly leaderEpoch: LeaderEpoch | undefined;
@@ -131,10 +131,10 @@ export interface ProduceOptions {
 
 type ReadOnlyLog = Pick<
   ReplicaLog,
-  | 'startOffset'
-  | 'endOffset'
+  | 'logStartOffset'
+  | 'logEndOffset'
   | 'bytes'
-  | 'history'
+  | 'epochs'
   | 'cleanedTo'
   | 'unstoredBytes'
   | 'read'

@@ -8,8 +8,8 @@ export interface ReadRange {
   /** At least one batch is returned even if it is larger. */
   readonly maxBytes: number;
   /** No batch that begins at or above this is returned. */
-  readonly below: Offset;
-  /** If set, the result lists the aborted transactions, and `below` must not exceed the LSO. */
+  readonly upTo: Offset;
+  /** If set, the result lists the aborted transactions, and `upTo` must not exceed the LSO. */
   readonly isCommitted?: boolean;
   /** Allows a synchronous read from the page cache, whose memory the caller must account for. */
   readonly mayReadInline?: boolean;

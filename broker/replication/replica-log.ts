@@ -88,12 +88,12 @@ export class ReplicaLog implements LogListener {
   }
 
   /** The first local offset. */
-  get startOffset(): Offset {
+  get logStartOffset(): Offset {
     return this.#log.logStartOffset;
   }
 
   /** The log end offset, including appends that have not been written yet. */
-  get endOffset(): Offset {
+  get logEndOffset(): Offset {
     return this.#log.logEndOffset;
   }
 
@@ -147,7 +147,7 @@ export class ReplicaLog implements LogListener {
   }
 
   /** The leader epoch history. */
-  get history(): EpochHistory {
+  get epochs(): EpochHistory {
     return this.#log.epochs;
   }
 
@@ -227,7 +227,7 @@ export class ReplicaLog implements LogListener {
     const producers = this.#truncation === undefined ? this.#log.producers : undefined;
     if (producers === undefined) return undefined;
     return producerEpoch < (producers.epochOf(producerId) ?? 0)
-      ? duplicateBelow(this.endOffset)
+      ? duplicateBelow(this.logEndOffset)
       : fresh;
   }
 
@@ -304,17 +304,17 @@ export class ReplicaLog implements LogListener {
 
   /** During a reset, the high watermark already covers old records that may never have been committed. */
   #isRemote(at: Offset): boolean {
-    return at < this.startOffset || this.#isResetting;
+    return at < this.logStartOffset || this.#isResetting;
   }
 
   /** Like `borrow`, but never waits for remote storage. */
   borrowLocal(
     from: Offset,
-    { maxBytes, below, isCommitted, mayReadInline }: ReadRange,
+    { maxBytes, upTo, isCommitted, mayReadInline }: ReadRange,
   ): CommittedRead | Promise<CommittedRead> {
     try {
       const source = isCommitted === true ? this.#log.transactions : this.#log;
-      const found = source.read({ from, maxBytes, upTo: below, mayReadInline });
+      const found = source.read({ from, maxBytes, upTo, mayReadInline });
       return found instanceof Promise ? found.catch(this.corruptFiles.rethrow) : found;
     } catch (error) {
       // Retention may have deleted the offset since the read was decided.
@@ -328,8 +328,8 @@ export class ReplicaLog implements LogListener {
 
   /** The base offset of the batch that contains `at`. It may lie below the log start offset. */
   async baseOf(at: Offset): Promise<Offset> {
-    if (at >= this.endOffset) return at;
-    const read = await this.borrowLocal(at, { maxBytes: 1, below: this.endOffset });
+    if (at >= this.logEndOffset) return at;
+    const read = await this.borrowLocal(at, { maxBytes: 1, upTo: this.logEndOffset });
     const base = read.buffers[0] === undefined ? at : baseOffsetOf(read.buffers[0]);
     read.release();
     return base < at ? base : at;
@@ -343,26 +343,26 @@ export class ReplicaLog implements LogListener {
   /** Finds the first batch in [from, below) whose max timestamp is at least `timestamp`. */
   async findTimestamp(
     timestamp: number,
-    below: Offset,
+    upTo: Offset,
     from = offset(0),
   ): Promise<TimedBatch | undefined> {
     const found = await this.#log.findTimestamp(timestamp, from).catch(this.corruptFiles.rethrow);
     // Search the bucket second, because records move there and could otherwise slip past both searches.
     if (this.#remote !== undefined && this.#isRemote(from)) {
       const uploaded = await this.#remote.findTimestamp(timestamp, from);
-      if (uploaded !== undefined) return uploaded.offset < below ? uploaded : undefined;
+      if (uploaded !== undefined) return uploaded.offset < upTo ? uploaded : undefined;
       if (this.#isResetting) return undefined;
     }
-    if (found === undefined || found.baseOffset >= below) return undefined;
+    if (found === undefined || found.baseOffset >= upTo) return undefined;
     return {
-      offset: offset(Math.max(found.baseOffset, this.startOffset)),
+      offset: offset(Math.max(found.baseOffset, this.logStartOffset)),
       timestamp: found.maxTimestamp,
     };
   }
 
   truncate(to: Offset, keepCopy: boolean): Promise<void> {
     return this.#runTruncation(async () => {
-      const removesAll = to === this.startOffset;
+      const removesAll = to === this.logStartOffset;
       // Storage truncates only at batch boundaries.
       const end = await this.#log.truncateTo(to, { keepCopy });
       if (end === to) return;
@@ -397,7 +397,7 @@ export class ReplicaLog implements LogListener {
    * would mark all the old records as committed, and beyond the log end, after a rejected append.
    */
   checkpointWatermark(to: Offset): void {
-    if (!this.#isResetting && to <= this.endOffset) this.#log.setHighWatermark(to);
+    if (!this.#isResetting && to <= this.logEndOffset) this.#log.setHighWatermark(to);
   }
 
   /** Deletes the records below `to`, at most the high watermark. Resolves to the new log start. */
@@ -444,7 +444,7 @@ export class ReplicaLog implements LogListener {
   }
 
   #fail(code: LogFailure['code'], cause: unknown): void {
-    this.#listener?.onFailure({ code, logEndOffset: this.endOffset, cause });
+    this.#listener?.onFailure({ code, logEndOffset: this.logEndOffset, cause });
   }
 }
 

@@ -46,7 +46,7 @@ export interface ReplicatedBatches {
   readonly baseOffset: Offset;
   /** Empty if the message carries only a high watermark. */
   readonly bytes: Buffer;
-  readonly watermark: Offset;
+  readonly highWatermark: Offset;
 }
 
 export type Additions = ReadonlyMap<NodeId, Addition>;
@@ -59,7 +59,7 @@ interface Addition {
    * Only records below this offset are throttled. If it were sampled again for each stream, a
    * reassignment slower than the producers would fall further behind with every reconnect.
    */
-  readonly logEnd: Offset;
+  readonly logEndOffset: Offset;
 }
 
 /** Finds the local replica of a partition. */

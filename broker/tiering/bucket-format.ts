@@ -197,16 +197,16 @@ export function decodeBlockBatches(
   return endOffsets.at(-1) === block.endOffset ? { bytes, endOffsets, endPositions } : undefined;
 }
 
-/** Selects whole batches below `below`, from the one that contains `from`. Only the first may exceed `maxBytes`. */
+/** Selects whole batches below `upTo`, from the one that contains `from`. Only the first may exceed `maxBytes`. */
 export function selectBatches(
   { bytes, endOffsets, endPositions }: BlockBatches,
   from: Offset,
-  { maxBytes, below }: { readonly maxBytes: number; readonly below: number },
+  { maxBytes, upTo }: { readonly maxBytes: number; readonly upTo: number },
 ): { readonly batches: Buffer; readonly endOffset: Offset } {
   const first = endOffsets.findIndex((end) => end > from);
   const start = endPositions[first - 1] ?? 0;
   const fits = (index: number): boolean =>
-    (endOffsets[index] ?? Infinity) <= below &&
+    (endOffsets[index] ?? Infinity) <= upTo &&
     (index === first || (endPositions[index] ?? Infinity) - start <= maxBytes);
   let next = first;
   while (fits(next)) next++;

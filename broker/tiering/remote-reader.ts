@@ -51,11 +51,11 @@ export class RemoteReader {
     const block = blocks.get(located);
     const blockEnd = located.endOffset;
     const isLookup = range.maxBytes <= 1;
-    if (!isLookup) this.#readAhead(manifest, blockEnd, range.below);
+    if (!isLookup) this.#readAhead(manifest, blockEnd, range.upTo);
     if (block instanceof Promise) return block;
 
     const { batches, endOffset } = selectBatches(block, from, range);
-    if (isLookup || endOffset >= Math.min(blockEnd, range.below)) blocks.release(located.key);
+    if (isLookup || endOffset >= Math.min(blockEnd, range.upTo)) blocks.release(located.key);
     // A response to a slow consumer would otherwise retain the whole block beyond the cache's limit.
     const buffers = batches.length === 0 ? [] : [Buffer.from(batches)];
     const read = { buffers, bytes: batches.length, endOffset, release: () => undefined };
@@ -91,10 +91,10 @@ export class RemoteReader {
     yield* manifest.objects.filter(matches);
   }
 
-  #readAhead(manifest: Manifest, from: Offset, below: Offset): void {
+  #readAhead(manifest: Manifest, from: Offset, upTo: Offset): void {
     let [count, bytes] = [0, 0];
     try {
-      for (const block of this.#blocksFrom(manifest, from, below)) {
+      for (const block of this.#blocksFrom(manifest, from, upTo)) {
         bytes += block.bytes;
         if (++count > readAheadBlocks || bytes > readAheadBytes) return;
         this.#context.blocks.prefetch(block);
@@ -105,12 +105,12 @@ export class RemoteReader {
   }
 
   /** Yields consecutive blocks, up to the first page or index that has yet to be downloaded. */
-  *#blocksFrom(manifest: Manifest, from: Offset, below: Offset): Generator<LocatedBlock> {
+  *#blocksFrom(manifest: Manifest, from: Offset, upTo: Offset): Generator<LocatedBlock> {
     for (const page of [...extentsFrom(manifest.pages, from), undefined]) {
       const objects = page === undefined ? manifest.objects : this.#page(page);
       if (objects instanceof Promise) return;
       for (const object of extentsFrom(objects, from)) {
-        const blocks = object.baseOffset < below ? this.#blocksOf(object) : undefined;
+        const blocks = object.baseOffset < upTo ? this.#blocksOf(object) : undefined;
         if (blocks === undefined || blocks instanceof Promise) return;
         yield* blocks.filter(({ endOffset }) => endOffset > from);
       }

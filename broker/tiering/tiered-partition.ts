@@ -68,12 +68,12 @@ export class TieredPartition implements RemoteTier {
 
   get deletableEnd(): number {
     const { state } = this.#replica;
-    const { log, watermark, metadata, role } = state;
+    const { log, highWatermark, metadata, role } = state;
     // Until the logs have been compared, the bucket may hold a fork's records under the same epochs.
     if (role.kind === 'electing' && metadata && mustCheckUploaded(state, metadata)) return 0;
     // After a takeover, the new owner puts other records at the offsets that were not yet uploaded.
     if (this.#manifest?.clusterId !== this.#context.clusterId) return 0;
-    return deletableEnd(this.#manifest, log.history, watermark);
+    return deletableEnd(this.#manifest, log.epochs, highWatermark);
   }
 
   get uploadStatus(): UploadStatus | undefined {

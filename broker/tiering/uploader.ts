@@ -234,12 +234,16 @@ export class Uploader {
     const { log, state } = this.#replica;
     const object = manifest.objects.at(-1);
     const last = offset(Math.max(0, manifest.endOffset - 1));
-    if (object === undefined || last < state.log.start || !continuesUploaded(state.log, manifest))
+    if (
+      object === undefined ||
+      last < state.log.logStartOffset ||
+      !continuesUploaded(state.log, manifest)
+    )
       return false;
     const block = (await this.#bucket.readIndex(object)).blocks.at(-1);
     invariant(block !== undefined, 'an object must have a block');
     const { bytes, endPositions } = await this.#bucket.readBlock(object, block);
-    const local = await log.borrowLocal(last, { maxBytes: 1, below: log.endOffset });
+    const local = await log.borrowLocal(last, { maxBytes: 1, upTo: log.logEndOffset });
     const isSame = Buffer.concat(local.buffers).equals(bytes.subarray(endPositions.at(-2) ?? 0));
     local.release();
     return !isSame;
@@ -355,7 +359,7 @@ export class Uploader {
         // Read through the log, which verifies checksums and has batches that its files still lack.
         const read = await this.#replica.log.borrowLocal(builder.endOffset, {
           maxBytes: readBytes,
-          below,
+          upTo: below,
           isCommitted: true,
         });
         this.#requireElected();

@@ -154,7 +154,7 @@ export class OffsetsApi {
   ): Promise<Pick<OffsetResult, 'position' | 'timestamp'>> {
     const { log } = replica;
     if (log.remote !== undefined && dependsOnManifest(target)) await log.remote.refresh();
-    const below = readUncommitted ? replica.highWatermark : replica.lastStableOffset;
+    const upTo = readUncommitted ? replica.highWatermark : replica.lastStableOffset;
     const isEndKnown =
       replica.latestOffset !== undefined && (readUncommitted || log.lastStableOffset !== undefined);
     if (target === 'earliest') return { position: withEpoch(replica, replica.logStartOffset) };
@@ -169,7 +169,7 @@ export class OffsetsApi {
     if (target === 'max-timestamp' && !isEndKnown) throw highWatermarkUnknown();
     if (target !== 'latest') {
       const principal = context.principal.name;
-      const scope = { replica, principal, inspector: this.#options.inspector, below };
+      const scope = { replica, principal, inspector: this.#options.inspector, upTo };
       const search = () =>
         target === 'max-timestamp' ? findMaxTimestamp(scope) : findByTimestamp(scope, target);
       const searches = log.remote === undefined ? this.#searches : this.#remoteSearches;
@@ -181,7 +181,7 @@ export class OffsetsApi {
     }
     // A new leader cannot report "no such record" either: it may be above its high watermark.
     if (!isEndKnown) throw highWatermarkUnknown();
-    return target === 'latest' ? { position: withEpoch(replica, below) } : {};
+    return target === 'latest' ? { position: withEpoch(replica, upTo) } : {};
   }
 }
 

@@ -190,7 +190,7 @@ export class PartitionReader {
 
   /** Tries to read at least one batch. */
   step(limits: StepLimits): ReadStep {
-    if (this.#truncationCount !== this.replica.truncationCount) this.#discardPrefetched();
+    if (this.#truncationCount !== this.replica.truncations) this.#discardPrefetched();
     if (requiresLeader(this.#level) && !this.replica.isLeader)
       return this.#fail(
         this.#createFailure('NOT_LEADER', this.#dependencies.partitions.leaderHint(this.#request)),
@@ -245,10 +245,10 @@ export class PartitionReader {
     const prefetched = this.#prefetched;
     this.#prefetched = undefined;
     const { endOffset = range.upTo } = this.#request;
-    const below = this.#isOnLastBatch || endOffset > range.upTo ? range.upTo : endOffset;
+    const upTo = this.#isOnLastBatch || endOffset > range.upTo ? range.upTo : endOffset;
     const maxBytes = Math.min(softBytes, this.maxBytes);
     const remote = this.#remote;
-    const wanted = { maxBytes, below, isCommitted: this.#isCommitted, mayReadInline: true };
+    const wanted = { maxBytes, upTo, isCommitted: this.#isCommitted, mayReadInline: true };
     const known = prefetched ?? remote?.tryRead(range.from, wanted);
     if (known instanceof Promise) return { kind: 'downloading', done: known };
     const stored = known ?? this.replica.log.borrowLocal(range.from, wanted);
@@ -256,7 +256,7 @@ export class PartitionReader {
       return { kind: 'reading', done: this.#awaitDisk(stored), requestedBytes: maxBytes };
     const read = this.#filter(stored, remote !== undefined);
     if (read.bytes === 0) {
-      if (below >= range.upTo) return { kind: 'wait', isBehind: false };
+      if (upTo >= range.upTo) return { kind: 'wait', isBehind: false };
       // The end offset is inside the next batch, so read exactly that batch.
       this.#isOnLastBatch = true;
       return this.#read(range, { softBytes: 1, hardBytes });
@@ -300,7 +300,7 @@ export class PartitionReader {
     this.#prefetched?.release();
     this.#prefetched = undefined;
     this.#failure = undefined;
-    this.#truncationCount = this.replica.truncationCount;
+    this.#truncationCount = this.replica.truncations;
   }
 
   #prove(): ReadStep {

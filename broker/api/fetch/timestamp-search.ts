@@ -11,18 +11,18 @@ export interface SearchScope {
   readonly inspector: BatchInspector;
   readonly principal: string;
   /** Records at or above this offset are ignored. */
-  readonly below: Offset;
+  readonly upTo: Offset;
 }
 
 /** Finds the first record with a timestamp of at least `timestamp`. */
 export async function findByTimestamp(
-  { replica, inspector, principal, below }: SearchScope,
+  { replica, inspector, principal, upTo }: SearchScope,
   timestamp: number,
 ): Promise<TimedOffset | undefined> {
-  for (let from = replica.logStartOffset; from < below;) {
-    const batch = await replica.log.findTimestamp(timestamp, below, from);
+  for (let from = replica.logStartOffset; from < upTo;) {
+    const batch = await replica.log.findTimestamp(timestamp, upTo, from);
     if (batch === undefined) break;
-    const bytes = await readBatchAt(replica, batch.offset, below);
+    const bytes = await readBatchAt(replica, batch.offset, upTo);
     if (bytes === undefined) {
       from = offset(Math.max(batch.offset + 1, replica.logStartOffset));
       continue;
@@ -62,10 +62,10 @@ export async function findMaxTimestamp(scope: SearchScope): Promise<TimedOffset 
 async function readBatchAt(
   replica: Partition,
   at: Offset,
-  below: Offset,
+  upTo: Offset,
 ): Promise<Buffer | undefined> {
   try {
-    return (await replica.log.read(at, { maxBytes: 1, below }))[0];
+    return (await replica.log.read(at, { maxBytes: 1, upTo }))[0];
   } catch (error) {
     if (at < replica.logStartOffset) return undefined;
     throw error;

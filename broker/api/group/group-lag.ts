@@ -127,13 +127,13 @@ export async function withByteAndTimeLag(
 }
 
 /** A consumer that commits the offset after its last record stays in front of the marker. */
-async function hasNoRecords(replica: Partition, from: Offset, below: Offset): Promise<boolean> {
+async function hasNoRecords(replica: Partition, from: Offset, upTo: Offset): Promise<boolean> {
   const read = await replica.log.borrow(from, {
     maxBytes: maxSkippedBytes,
-    below,
+    upTo,
     isCommitted: true,
   });
-  return read.endOffset >= below && !hasVisibleRecords(read);
+  return read.endOffset >= upTo && !hasVisibleRecords(read);
 }
 
 /** A corrupt or deleted range loses one measurement. The others are still valid. */
@@ -150,9 +150,9 @@ async function tryMeasure(
 async function batchTimestamp(
   replica: Partition,
   from: Offset,
-  below: Offset,
+  upTo: Offset,
 ): Promise<number | undefined> {
-  const [buffer] = await replica.log.read(from, { maxBytes: 1, below });
+  const [buffer] = await replica.log.read(from, { maxBytes: 1, upTo });
   const header = buffer === undefined ? undefined : readBatchHeader(buffer, 0);
   if (header?.kind !== 'batch') return undefined;
   // Compaction stores the tombstone delete horizon in the base timestamp. Emptied batches keep it.

@@ -78,11 +78,11 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
   }
 
   async load(onRecord: (record: RecordCursor) => void): Promise<void> {
-    const end = this.#replica.log.endOffset;
+    const end = this.#replica.log.logEndOffset;
     const lane = schedulerOf(this.#clock).background;
     await this.#waitUntilCommitted();
-    for (let next = this.#replica.log.startOffset; this.isLeader && next < end;) {
-      const buffers = await this.#replica.log.read(next, { maxBytes: loadSliceBytes, below: end });
+    for (let next = this.#replica.log.logStartOffset; this.isLeader && next < end;) {
+      const buffers = await this.#replica.log.read(next, { maxBytes: loadSliceBytes, upTo: end });
       if (buffers.length === 0) break;
       beginActivity('coordinator-load');
       for (const buffer of buffers) await runSteps(lane, readRecords(buffer, onRecord));
@@ -114,7 +114,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
 
   /** Resolves when everything now in the log is committed, or when leadership ends. */
   #waitUntilCommitted(): Promise<unknown> {
-    const end = this.#replica.log.endOffset;
+    const end = this.#replica.log.logEndOffset;
     return waitUntil(() => !this.isLeader || this.#replica.highWatermark >= end, {
       clock: this.#clock,
       deadlineMs: Number.POSITIVE_INFINITY,

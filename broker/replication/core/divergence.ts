@@ -9,8 +9,8 @@ import type { EpochHistory } from '../../storage/core/epoch-history.ts';
 
 /** A log's epoch history. The last epoch ends at `end`. */
 export interface EpochView {
-  readonly history: EpochHistory;
-  readonly end: Offset;
+  readonly epochs: EpochHistory;
+  readonly logEndOffset: Offset;
 }
 
 /** An epoch and its exclusive end offset. `epoch` is undefined if the log has none that old. */
@@ -21,7 +21,7 @@ export interface EpochEnd {
 
 /** The epoch of a log's last record, or undefined if it has none. */
 export function lastEpoch(log: EpochView): LeaderEpoch | undefined {
-  return log.history.at(-1)?.epoch;
+  return log.epochs.at(-1)?.epoch;
 }
 
 /**
@@ -30,13 +30,13 @@ export function lastEpoch(log: EpochView): LeaderEpoch | undefined {
  */
 export function epochEnd(log: EpochView, epoch: LeaderEpoch | undefined): EpochEnd {
   let found: LeaderEpoch | undefined;
-  for (const entry of log.history) {
+  for (const entry of log.epochs) {
     if (epoch === undefined || entry.epoch > epoch) {
       return { epoch: found, endOffset: entry.startOffset };
     }
     found = entry.epoch;
   }
-  return { epoch: found, endOffset: log.end };
+  return { epoch: found, endOffset: log.logEndOffset };
 }
 
 export type Agreement =
@@ -55,8 +55,8 @@ export function compareTail(
   followerEnd: Offset,
 ): Agreement {
   if (followerLastEpoch === undefined) {
-    if (followerEnd <= leader.end) return { kind: 'agree' };
-    return { kind: 'diverged', at: { epoch: undefined, endOffset: leader.end } };
+    if (followerEnd <= leader.logEndOffset) return { kind: 'agree' };
+    return { kind: 'diverged', at: { epoch: undefined, endOffset: leader.logEndOffset } };
   }
   const at = epochEnd(leader, followerLastEpoch);
   const agrees = at.epoch === followerLastEpoch && followerEnd <= at.endOffset;

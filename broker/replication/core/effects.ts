@@ -128,16 +128,16 @@ export type OpenResponse =
       readonly kind: 'start';
       readonly from: Offset;
       readonly epochStart: Offset;
-      readonly watermark: Offset;
+      readonly highWatermark: Offset;
       /** The leader's log start offset. */
-      readonly logStart: Offset;
+      readonly logStartOffset: Offset;
     }
   | {
       readonly kind: 'diverged';
       readonly epoch: LeaderEpoch | undefined;
       readonly endOffset: Offset;
     }
-  | { readonly kind: 'reset'; readonly logStart: Offset }
+  | { readonly kind: 'reset'; readonly logStartOffset: Offset }
   | {
       readonly kind: 'rejected';
       readonly code:
@@ -163,7 +163,7 @@ export interface OpenStream {
   readonly brokerEpoch: BrokerEpoch;
   readonly stream: number;
   readonly lastEpoch: LeaderEpoch | undefined;
-  readonly logEnd: Offset;
+  readonly logEndOffset: Offset;
 }
 
 /** Close the stream to the leader. */
@@ -179,11 +179,11 @@ export interface Report {
   readonly brokerEpoch: BrokerEpoch;
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
-  readonly logEnd: Offset;
+  readonly logEndOffset: Offset;
   /** Undefined until the replica has verified the current epoch (rule elections-compare-logs). */
   readonly storedEnd: Offset | undefined;
   /** Records below this offset are durably deleted. */
-  readonly logStart: Offset;
+  readonly logStartOffset: Offset;
 }
 
 /** The high watermark changed: wake readers and, on a leader, send it to the followers. */
@@ -249,7 +249,7 @@ interface TransferReady {
 interface Halt {
   readonly kind: 'halt';
   readonly reason: 'truncation-below-watermark';
-  readonly watermark: Offset;
+  readonly highWatermark: Offset;
   readonly truncateTo: Offset;
 }
 

@@ -56,7 +56,7 @@ export function openStream(state: PartitionState, role: Follower, effects: Effec
     brokerEpoch: state.brokerEpoch,
     stream: role.stream,
     lastEpoch: lastEpoch(state.log),
-    logEnd: state.log.end,
+    logEndOffset: state.log.logEndOffset,
   });
 }
 
@@ -72,21 +72,21 @@ export function onOpenResponse(
   const { response } = input;
   switch (response.kind) {
     case 'start':
-      if (response.from !== state.log.end) return;
+      if (response.from !== state.log.logEndOffset) return;
       if (mustRecopy(state)) return recopy(state, role, effects);
-      if (hasStaleStart(state, role, response.logStart))
-        return restartLog(state, role, response.logStart, effects);
+      if (hasStaleStart(state, role, response.logStartOffset))
+        return restartLog(state, role, response.logStartOffset, effects);
       state.followedUncleanEpoch = state.metadata?.uncleanEpoch;
       role.phase = 'started';
       role.epochStart = response.epochStart;
-      role.startWatermark = response.watermark;
-      raiseWatermark(state, response.watermark, effects);
+      role.startWatermark = response.highWatermark;
+      raiseWatermark(state, response.highWatermark, effects);
       maybeVerify(state, role.epoch, role.epochStart, effects);
       return report(state, role, effects);
     case 'diverged':
       return onDiverged(state, role, response, effects);
     case 'reset':
-      return onReset(state, role, response.logStart, effects);
+      return onReset(state, role, response.logStartOffset, effects);
     case 'rejected':
       role.phase = 'closed';
   }
@@ -101,23 +101,24 @@ function mustRecopy(state: PartitionState): boolean {
   const { metadata, log } = state;
   if (metadata?.settings.isCompacted !== true) return false;
   return (
-    log.end > log.start && predatesUncleanElection(followedEpoch(state), metadata.uncleanEpoch)
+    log.logEndOffset > log.logStartOffset &&
+    predatesUncleanElection(followedEpoch(state), metadata.uncleanEpoch)
   );
 }
 
 /** Empties the log. It is not reported as data loss, since the leader has all of its offsets. */
 function recopy(state: PartitionState, role: Follower, effects: Effect[]): void {
-  const { start, end: logEnd } = state.log;
+  const { logStartOffset, logEndOffset } = state.log;
   effects.push({
     kind: 'event',
-    event: { event: 'compacted-log-recopied', leaderEpoch: role.epoch, logEnd },
+    event: { event: 'compacted-log-recopied', leaderEpoch: role.epoch, logEnd: logEndOffset },
   });
-  truncateTo(state, role, start, effects);
+  truncateTo(state, role, logStartOffset, effects);
 }
 
 /** The latest epoch whose history this log belongs to, even if it holds only older records. */
 function followedEpoch({ log, verifiedEpoch, followedUncleanEpoch }: PartitionState): number {
-  return Math.max(agreedEpoch(verifiedEpoch, log.history), followedUncleanEpoch ?? 0);
+  return Math.max(agreedEpoch(verifiedEpoch, log.epochs), followedUncleanEpoch ?? 0);
 }
 
 /**
@@ -127,10 +128,10 @@ function followedEpoch({ log, verifiedEpoch, followedUncleanEpoch }: PartitionSt
  * metadata. It starts at its oldest file, and cannot know whether an older one is missing.
  */
 function hasStaleStart(state: PartitionState, role: Follower, leaderStart: Offset): boolean {
-  const { start, end } = state.log;
-  if (start <= leaderStart) return false;
+  const { logStartOffset, logEndOffset } = state.log;
+  if (logStartOffset <= leaderStart) return false;
   const hasLostMetadata = state.isSuspect && state.verifiedEpoch === 0;
-  return hasLostMetadata || (start === end && mayHaveMissedLoss(state, role));
+  return hasLostMetadata || (logStartOffset === logEndOffset && mayHaveMissedLoss(state, role));
 }
 
 /** Appends batches that continue the log, and closes the stream on any others (rule follower-validates-batches). */
@@ -148,14 +149,14 @@ export function onReplicated(state: PartitionState, input: Replicated, effects: 
     }
     if (input.missesMarker === true) return recopyTransactions(state, role, effects);
     for (const entry of input.epochs) {
-      if (entry.epoch > (lastEpoch(log) ?? -1)) log.history.push(entry);
+      if (entry.epoch > (lastEpoch(log) ?? -1)) log.epochs.push(entry);
     }
-    log.end = input.endOffset;
+    log.logEndOffset = input.endOffset;
     const { baseOffset, endOffset } = input;
     effects.push({ kind: 'append-replicated', baseOffset, endOffset });
     report(state, role, effects);
   }
-  raiseWatermark(state, input.watermark, effects);
+  raiseWatermark(state, input.highWatermark, effects);
 }
 
 /**
@@ -164,24 +165,24 @@ export function onReplicated(state: PartitionState, input: Replicated, effects: 
  * leader has compacted, and so below the leader's high watermark.
  */
 function recopyTransactions(state: PartitionState, role: Follower, effects: Effect[]): void {
-  const { start, end: logEnd } = state.log;
+  const { logStartOffset, logEndOffset } = state.log;
   effects.push({
     kind: 'event',
-    event: { event: 'transaction-marker-missed', leaderEpoch: role.epoch, logEnd },
+    event: { event: 'transaction-marker-missed', leaderEpoch: role.epoch, logEnd: logEndOffset },
   });
-  restartLog(state, role, start, effects);
+  restartLog(state, role, logStartOffset, effects);
 }
 
 /** Checks for offset gaps and decreasing epochs, which the batch checksum does not cover. */
 function continuesLog({ log }: PartitionState, { baseOffset, epochs }: Replicated): boolean {
-  const last = log.end > 0 ? epochAt(log.history, offset(log.end - 1)) : undefined;
-  return baseOffset === log.end && (epochs[0]?.epoch ?? Infinity) >= (last ?? -1);
+  const last = log.logEndOffset > 0 ? epochAt(log.epochs, offset(log.logEndOffset - 1)) : undefined;
+  return baseOffset === log.logEndOffset && (epochs[0]?.epoch ?? Infinity) >= (last ?? -1);
 }
 
 /** Whether the replica has stored everything that was committed when its stream started. */
 export function hasCopiedBacklog({ role, log }: PartitionState): boolean {
   if (role.kind !== 'follower' || role.phase !== 'started') return false;
-  return log.stored >= (role.startWatermark ?? Infinity);
+  return log.storedEnd >= (role.startWatermark ?? Infinity);
 }
 
 /** Marks the stream as closed. The log is kept and compared again when it reopens. */
@@ -207,16 +208,16 @@ export function onLeaderReachable(
  */
 export function report(state: PartitionState, role: Follower, effects: Effect[]): void {
   const { log } = state;
-  const isVerified = state.verifiedEpoch >= role.epoch && log.stored >= (role.epochStart ?? 0);
+  const isVerified = state.verifiedEpoch >= role.epoch && log.storedEnd >= (role.epochStart ?? 0);
   effects.push({
     kind: 'report',
     leader: role.leader,
     brokerEpoch: state.brokerEpoch,
     stream: role.stream,
     leaderEpoch: role.epoch,
-    logEnd: log.end,
-    storedEnd: isVerified ? log.stored : undefined,
-    logStart: log.start,
+    logEndOffset: log.logEndOffset,
+    storedEnd: isVerified ? log.storedEnd : undefined,
+    logStartOffset: log.logStartOffset,
   });
 }
 
@@ -226,35 +227,45 @@ function onDiverged(
   leaderEnd: EpochEnd,
   effects: Effect[],
 ): void {
-  const { log, watermark } = state;
+  const { log, highWatermark } = state;
   const point = truncationPoint(log, leaderEnd);
   // Compaction may have removed records that only the truncated part replaced, so copy it all.
   const isCompacted = state.metadata?.settings.isCompacted === true;
-  const to = isCompacted && point < watermark ? log.start : point;
+  const to = isCompacted && point < highWatermark ? log.logStartOffset : point;
   // The leader has deleted every epoch that the two logs could share.
-  const hasNoCommonEpoch = leaderEnd.epoch === undefined && leaderEnd.endOffset > log.start;
+  const hasNoCommonEpoch =
+    leaderEnd.epoch === undefined && leaderEnd.endOffset > log.logStartOffset;
   // Records beyond the leader's log start were lost, not deleted. Truncating keeps a copy.
-  const hasLost = log.end > leaderEnd.endOffset && mayHoldLostRecords(state, role);
-  if (hasNoCommonEpoch && leaderEnd.endOffset >= watermark && !hasLost)
+  const hasLost = log.logEndOffset > leaderEnd.endOffset && mayHoldLostRecords(state, role);
+  if (hasNoCommonEpoch && leaderEnd.endOffset >= highWatermark && !hasLost)
     return restartLog(state, role, leaderEnd.endOffset, effects);
   // Halt instead of discarding committed records (rule never-truncate-committed).
-  if (point < watermark && !mayHaveMissedLoss(state, role)) {
+  if (point < highWatermark && !mayHaveMissedLoss(state, role)) {
     state.role = { kind: 'stopped', reason: 'halted' };
-    effects.push({ kind: 'event', event: { event: 'halted', watermark, truncateTo: point } });
+    effects.push({
+      kind: 'event',
+      event: { event: 'halted', watermark: highWatermark, truncateTo: point },
+    });
     effects.push({
       kind: 'halt',
       reason: 'truncation-below-watermark',
-      watermark,
+      highWatermark,
       truncateTo: point,
     });
     return;
   }
   // The log is already empty and still starts beyond the divergence point.
-  if (point < log.start && log.end === log.start) return restartLog(state, role, point, effects);
+  if (point < log.logStartOffset && log.logEndOffset === log.logStartOffset)
+    return restartLog(state, role, point, effects);
   // Many truncations remove nothing and only lead to the next open request. Log the others.
-  if (to < log.end) {
-    const offsets = { leaderEpoch: role.epoch, logEnd: log.end, truncateTo: to, watermark };
-    const event = to < watermark ? 'committed-records-truncated' : 'truncated';
+  if (to < log.logEndOffset) {
+    const offsets = {
+      leaderEpoch: role.epoch,
+      logEnd: log.logEndOffset,
+      truncateTo: to,
+      watermark: highWatermark,
+    };
+    const event = to < highWatermark ? 'committed-records-truncated' : 'truncated';
     effects.push({ kind: 'event', event: { event, ...offsets } });
   }
   truncateTo(state, role, to, effects);
@@ -276,14 +287,17 @@ function mayHaveMissedLoss(
 
 /** True if the log has records from before such an election, rather than copied after it. */
 function mayHoldLostRecords(state: PartitionState, role: Follower): boolean {
-  return state.log.end > state.log.start && mayHaveMissedLoss(state, role, followedEpoch(state));
+  return (
+    state.log.logEndOffset > state.log.logStartOffset &&
+    mayHaveMissedLoss(state, role, followedEpoch(state))
+  );
 }
 
 function truncateTo(state: PartitionState, role: Follower, to: Offset, effects: Effect[]): void {
-  const { log, watermark } = state;
+  const { log, highWatermark } = state;
   // After an unclean election, keep records above the high watermark too. The newest records are
   // the ones lost, and a checkpointed high watermark is seconds old.
-  const keepCopy = to < watermark || (to < log.end && mayHaveMissedLoss(state, role));
+  const keepCopy = to < highWatermark || (to < log.logEndOffset && mayHaveMissedLoss(state, role));
   role.phase = 'truncating';
   truncateLog(state, { to, keepCopy }, effects);
 }
@@ -295,27 +309,32 @@ export function truncateLog(
   effects: Effect[],
 ): void {
   const { log } = state;
-  log.end = to > log.start ? to : log.start;
-  log.stored = log.stored < log.end ? log.stored : log.end;
-  log.history = [...truncateEpochs(log.history, log.end)];
-  if (state.watermark > log.end) state.watermark = log.end;
+  log.logEndOffset = to > log.logStartOffset ? to : log.logStartOffset;
+  log.storedEnd = log.storedEnd < log.logEndOffset ? log.storedEnd : log.logEndOffset;
+  log.epochs = [...truncateEpochs(log.epochs, log.logEndOffset)];
+  if (state.highWatermark > log.logEndOffset) state.highWatermark = log.logEndOffset;
   beginTruncation(state, effects);
-  effects.push({ kind: 'truncate', to: log.end, truncations: log.truncations, keepCopy });
+  effects.push({ kind: 'truncate', to: log.logEndOffset, truncations: log.truncations, keepCopy });
 }
 
 /** Handles `reset`: the leader's retention passed this log, or an empty log starts mid-batch. */
 function onReset(state: PartitionState, role: Follower, start: Offset, effects: Effect[]): void {
   const { log } = state;
-  const isEmpty = log.start === log.end && start !== log.end;
-  if (start > log.end || isEmpty) restartLog(state, role, start, effects);
+  const isEmpty = log.logStartOffset === log.logEndOffset && start !== log.logEndOffset;
+  if (start > log.logEndOffset || isEmpty) restartLog(state, role, start, effects);
 }
 
 /** Discards the log and restarts it at the offset that the leader named (rule retention-and-resets). */
 function restartLog(state: PartitionState, role: Follower, start: Offset, effects: Effect[]): void {
-  const { log, watermark } = state;
+  const { log, highWatermark } = state;
   // The divergence point is unknown. No copy is kept, since the records have usually just expired.
   if (mayHoldLostRecords(state, role)) {
-    const offsets = { leaderEpoch: role.epoch, logEnd: log.end, leaderStart: start, watermark };
+    const offsets = {
+      leaderEpoch: role.epoch,
+      logEnd: log.logEndOffset,
+      leaderStart: start,
+      watermark: highWatermark,
+    };
     effects.push({ kind: 'event', event: { event: 'log-discarded', ...offsets } });
   }
   role.phase = 'truncating';
@@ -325,19 +344,19 @@ function restartLog(state: PartitionState, role: Follower, start: Offset, effect
 /** Empties the log and moves it to `start`. */
 export function resetLog(state: PartitionState, start: Offset, effects: Effect[]): void {
   const { log } = state;
-  log.start = start;
-  log.end = start;
+  log.logStartOffset = start;
+  log.logEndOffset = start;
   // Until the reset is durable, an election report must not claim more than the old log had.
-  log.stored = log.stored < start ? log.stored : start;
-  log.history = [];
-  state.watermark = start;
+  log.storedEnd = log.storedEnd < start ? log.storedEnd : start;
+  log.epochs = [];
+  state.highWatermark = start;
   beginTruncation(state, effects);
   effects.push({ kind: 'reset', to: start, truncations: log.truncations });
   effects.push({ kind: 'watermark', offset: start });
 }
 
 function beginTruncation(state: PartitionState, effects: Effect[]): void {
-  if (state.log.end === state.log.start) forgetLostEpoch(state, effects);
+  if (state.log.logEndOffset === state.log.logStartOffset) forgetLostEpoch(state, effects);
   state.log.truncations++;
   state.log.isTruncating = true;
 }

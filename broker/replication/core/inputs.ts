@@ -95,7 +95,7 @@ export type ProducerVerdict =
 /** Everything below `end` is stored: flushed, or just written if the topic has `flush=os`. */
 export interface LogStored {
   readonly kind: 'stored';
-  readonly end: Offset;
+  readonly storedEnd: Offset;
   /** The truncation count when the flush began. A flush that predates a truncation is ignored. */
   readonly truncations: number;
 }
@@ -146,7 +146,7 @@ export interface FollowerOpened {
   readonly partitionEpoch: PartitionEpoch;
   /** The epoch of its last record; undefined for an empty log. */
   readonly lastEpoch: LeaderEpoch | undefined;
-  readonly logEnd: Offset;
+  readonly logEndOffset: Offset;
   /**
    * The base offset of the first batch that can be sent, which may lie below the log start offset.
    * Set by the driver if the follower is empty or behind the leader's log start.
@@ -161,11 +161,11 @@ export interface FollowerReported {
   readonly brokerEpoch: BrokerEpoch;
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
-  readonly logEnd: Offset;
+  readonly logEndOffset: Offset;
   /** Undefined until the follower has verified the current epoch. */
   readonly storedEnd: Offset | undefined;
   /** The follower's durable log start offset. */
-  readonly logStart: Offset;
+  readonly logStartOffset: Offset;
 }
 
 /** On a leader: the link to a follower broke, or the follower closed its stream. */
@@ -252,7 +252,7 @@ export interface Replicated {
   readonly endOffset: Offset;
   /** The epochs of these batches, each with its first offset among them. */
   readonly epochs: EpochHistory;
-  readonly watermark: Offset;
+  readonly highWatermark: Offset;
   /** True if the leader may have compacted away the marker of a transaction that is open here. */
   readonly missesMarker?: boolean;
 }

@@ -29,7 +29,7 @@ const noCandidates: readonly Candidate[] = [];
  * (rule join-isr-when-caught-up).
  */
 export function joiners(state: PartitionState, leader: Leader): NodeId[] {
-  const requiredEnd = Math.max(state.watermark, leader.epochStart);
+  const requiredEnd = Math.max(state.highWatermark, leader.epochStart);
   const joining: NodeId[] = [];
   for (const [node, { storedEnd = -1 }] of candidates(state, leader))
     if (storedEnd >= requiredEnd) joining.push(node);
@@ -46,7 +46,7 @@ export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
   for (const [node, progress] of candidates(state, leader)) {
     const { catchUp, storedEnd = -1 } = progress;
     if (catchUp !== undefined && storedEnd < catchUp.end) continue;
-    progress.catchUp = { end: state.watermark, sinceMs: servedMs };
+    progress.catchUp = { end: state.highWatermark, sinceMs: servedMs };
     const windowMs = joinWindowOf(state, node);
     const keepsUp = catchUp !== undefined && servedMs - catchUp.sinceMs < windowMs;
     if (keepsUp) leader.awaited ??= { node, untilMs: servedMs + windowMs };
@@ -77,7 +77,11 @@ export function isFollowerBehindLogStart(
     if (!isEligible || leader.committed.isr.includes(nodeId)) return false;
     if (isSidelinedIn(metadata, nodeId)) return false;
     const progress = leader.followers.get(nodeId);
-    return progress !== undefined && progress.phase !== 'closed' && progress.logStart < log.start;
+    return (
+      progress !== undefined &&
+      progress.phase !== 'closed' &&
+      progress.logStartOffset < log.logStartOffset
+    );
   });
 }
 
@@ -114,10 +118,10 @@ function candidates(state: PartitionState, leader: Leader): readonly Candidate[]
     if (isSidelinedIn(state.metadata, nodeId)) continue;
     const progress = leader.followers.get(nodeId);
     if (progress?.phase !== 'started' || progress.storedEnd === undefined) continue;
-    const { storedEnd, joinsAt, logStart } = progress;
+    const { storedEnd, joinsAt, logStartOffset } = progress;
     // It must hold everything that was acknowledged at semi-sync before its stream opened.
     if (storedEnd < joinsAt) continue;
-    if (logStart < state.log.start) continue;
+    if (logStartOffset < state.log.logStartOffset) continue;
     if (lagMs(state, leader, nodeId) > maxLagMs) continue;
     found.push([nodeId, progress]);
   }

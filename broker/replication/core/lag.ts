@@ -25,13 +25,13 @@ export const noSamples: readonly LagSample[] = [];
 
 /** Advances each follower's caught-up time. Runs once per timer input. */
 export function updateLag(state: PartitionState, leader: Leader): void {
-  const { end } = state.log;
+  const { logEndOffset } = state.log;
   const { servedMs, nowMs } = leader;
   const spacingMs = (state.metadata?.settings.maxLagTimeMs ?? Infinity) / maxSamples;
   for (const progress of leader.followers.values()) {
     // A follower without a stream lags, whatever it has stored.
     if (progress.phase === 'closed') continue;
-    if ((progress.storedEnd ?? -1) >= end) {
+    if ((progress.storedEnd ?? -1) >= logEndOffset) {
       progress.caughtUpMs = servedMs;
       progress.behindSinceMs = undefined;
       progress.samples = noSamples;
@@ -43,7 +43,7 @@ export function updateLag(state: PartitionState, leader: Leader): void {
     const { samples } = progress;
     const dueMs = (samples.at(-1)?.servedMs ?? -Infinity) + spacingMs;
     if (samples.length < maxSamples && dueMs <= servedMs)
-      progress.samples = [...samples, { end, servedMs, nowMs }];
+      progress.samples = [...samples, { end: logEndOffset, servedMs, nowMs }];
   }
 }
 
@@ -61,7 +61,7 @@ export function lagMs(state: PartitionState, leader: Leader, node: NodeId): numb
   const progress = leader.followers.get(node);
   // A member that never opened a stream in this epoch lags since the epoch began.
   if (progress === undefined) return leader.servedMs;
-  if (progress.phase !== 'closed' && (progress.storedEnd ?? -1) >= state.log.end) return 0;
+  if (progress.phase !== 'closed' && (progress.storedEnd ?? -1) >= state.log.logEndOffset) return 0;
   return leader.servedMs - progress.caughtUpMs;
 }
 
@@ -75,6 +75,7 @@ export function lastStored(leader: Leader, node: NodeId): Offset | undefined {
 
 /** The node time since which a follower is behind or disconnected; undefined until a timer input. */
 export function behindSinceMs(state: PartitionState, progress: Progress): number | undefined {
-  const hasAll = progress.phase !== 'closed' && (progress.storedEnd ?? -1) >= state.log.end;
+  const hasAll =
+    progress.phase !== 'closed' && (progress.storedEnd ?? -1) >= state.log.logEndOffset;
   return hasAll ? undefined : progress.behindSinceMs;
 }

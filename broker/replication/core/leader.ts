@@ -28,7 +28,7 @@ export function becomeLeader(
   metadata: PartitionMetadata,
   effects: Effect[],
 ): void {
-  const epochStart = state.log.end;
+  const epochStart = state.log.logEndOffset;
   const role: Leader = {
     kind: 'leader',
     epoch: metadata.leaderEpoch,
@@ -65,10 +65,16 @@ export function becomeLeader(
   // An epoch is led once: a restart or a failed write forfeits it.
   state.forfeitedEpoch = metadata.leaderEpoch;
   const { isr } = metadata;
-  const { watermark } = state;
+  const { highWatermark } = state;
   effects.push({
     kind: 'event',
-    event: { event: 'became-leader', leaderEpoch: role.epoch, epochStart, watermark, isr },
+    event: {
+      event: 'became-leader',
+      leaderEpoch: role.epoch,
+      epochStart,
+      watermark: highWatermark,
+      isr,
+    },
   });
   maybeVerify(state, role.epoch, role.epochStart, effects);
   advance(state, role, effects);
@@ -96,8 +102,8 @@ export function stepDown(state: PartitionState, leader: Leader, effects: Effect[
     event: {
       event: 'stepped-down',
       leaderEpoch: leader.epoch,
-      logEnd: state.log.end,
-      watermark: state.watermark,
+      logEnd: state.log.logEndOffset,
+      watermark: state.highWatermark,
       unacknowledged,
     },
   });
@@ -137,13 +143,13 @@ export function needsTimer(state: PartitionState): boolean {
   // A follower outside the ISR matters only while it has a stream and so might join.
   for (const [node, { phase, storedEnd }] of followers) {
     if (phase === 'closed' || committed.isr.includes(node)) continue;
-    if (storedEnd !== state.log.end || !isSidelinedIn(state.metadata, node)) return true;
+    if (storedEnd !== state.log.logEndOffset || !isSidelinedIn(state.metadata, node)) return true;
   }
   for (const node of committed.isr) {
     if (node === state.self) continue;
     if (isSidelinedIn(state.metadata, node)) return true;
     const progress = followers.get(node);
-    if (progress?.storedEnd !== state.log.end || progress.phase === 'closed') return true;
+    if (progress?.storedEnd !== state.log.logEndOffset || progress.phase === 'closed') return true;
   }
   return false;
 }

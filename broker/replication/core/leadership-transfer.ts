@@ -66,7 +66,7 @@ export function maybeReportTransferReady(
   if (transfer === undefined || transfer.readyAt === partitionEpoch) return;
   const { successor } = transfer;
   const stored = leader.followers.get(successor)?.storedEnd;
-  if (stored !== state.log.end || !leader.committed.isr.includes(successor)) return;
+  if (stored !== state.log.logEndOffset || !leader.committed.isr.includes(successor)) return;
   const isSlow = leader.servedMs - transfer.sinceMs >= slowSuccessorMs;
   if (isSlow && transfer.readyAt === undefined) transfer.deadlineMs += electionGraceMs;
   transfer.readyAt = partitionEpoch;
@@ -115,8 +115,8 @@ export function electionReportLimit(state: PartitionState): Offset | undefined {
 }
 
 /** The end of all records that were read or acknowledged, or may be without any follower. */
-function mustPreserveEnd({ watermark }: PartitionState, leader: Leader): Offset {
-  return offset(Math.max(watermark, leader.semiSync.acknowledgedEnd, leader.soloAckEnd));
+function mustPreserveEnd({ highWatermark }: PartitionState, leader: Leader): Offset {
+  return offset(Math.max(highWatermark, leader.semiSync.acknowledgedEnd, leader.soloAckEnd));
 }
 
 function isDisconnected(leader: Leader, node: NodeId): boolean {

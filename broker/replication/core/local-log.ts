@@ -25,8 +25,8 @@ import { maybeVerify } from './verified-epoch.ts';
 
 export function onLogStored(state: PartitionState, input: LogStored, effects: Effect[]): void {
   const { log, role } = state;
-  if (input.truncations !== log.truncations || input.end <= log.stored) return;
-  log.stored = input.end < log.end ? input.end : log.end;
+  if (input.truncations !== log.truncations || input.storedEnd <= log.storedEnd) return;
+  log.storedEnd = input.storedEnd < log.logEndOffset ? input.storedEnd : log.logEndOffset;
   if (role.kind === 'leader') {
     maybeVerify(state, role.epoch, role.epochStart, effects);
     advance(state, role, effects);
@@ -62,8 +62,12 @@ export function onLogTruncated(
   if (input.truncations !== log.truncations) return;
   log.isTruncating = false;
   // An empty log is fully stored.
-  if (log.end === log.start)
-    onLogStored(state, { kind: 'stored', end: log.end, truncations: log.truncations }, effects);
+  if (log.logEndOffset === log.logStartOffset)
+    onLogStored(
+      state,
+      { kind: 'stored', storedEnd: log.logEndOffset, truncations: log.truncations },
+      effects,
+    );
   if (role.kind === 'follower' && role.phase === 'truncating') openStream(state, role, effects);
   if (metadata !== undefined && waitsToLead(state) && !mustCheckUploaded(state, metadata))
     becomeLeader(state, metadata, effects);
@@ -76,9 +80,9 @@ export function onLogStartMoved(
   effects: Effect[],
 ): void {
   const { log, role } = state;
-  if (input.offset <= log.start || input.offset > state.watermark) return;
-  log.start = input.offset;
-  log.history = [...trimEpochs(log.history, log.start)];
+  if (input.offset <= log.logStartOffset || input.offset > state.highWatermark) return;
+  log.logStartOffset = input.offset;
+  log.epochs = [...trimEpochs(log.epochs, log.logStartOffset)];
   if (role.kind === 'follower' && role.phase === 'started') report(state, role, effects);
 }
 

@@ -46,7 +46,7 @@ function checkProduce(
   if (acks === 'all' && isBelowMinIsr(state, leader)) return 'NOT_ENOUGH_REPLICAS';
   // Clients treat a gap as fatal, and a deposed leader lacks what its successor has acknowledged.
   if (verdict.kind === 'rejected') return isCoveredByLease(state) ? verdict.code : 'LEASE_LOST';
-  if (produce.expectedOffset !== undefined && produce.expectedOffset !== state.log.end) {
+  if (produce.expectedOffset !== undefined && produce.expectedOffset !== state.log.logEndOffset) {
     return 'OFFSET_MISMATCH';
   }
   return produce.isDiskFull ? 'DISK_FULL' : undefined;
@@ -60,14 +60,14 @@ function holdsOnStaleLog(code: ErrorCode): boolean {
 function append(state: PartitionState, leader: Leader, produce: Produce, effects: Effect[]): void {
   const { log } = state;
   const { token } = produce;
-  const baseOffset = log.end;
+  const baseOffset = log.logEndOffset;
   const endOffset = offsetAfter(baseOffset, produce.count);
   // An epoch enters the history with its first record. The history thus stays a pure function of
   // the log, and no record exists without its epoch (rule epoch-before-append).
   if (lastEpoch(log) !== leader.epoch) {
-    log.history.push({ epoch: leader.epoch, startOffset: baseOffset });
+    log.epochs.push({ epoch: leader.epoch, startOffset: baseOffset });
   }
-  log.end = endOffset;
+  log.logEndOffset = endOffset;
   effects.push({ kind: 'append', token, baseOffset, endOffset, leaderEpoch: leader.epoch });
   awaitAcks(state, produce, { baseOffset, endOffset }, effects);
   if (produce.acks === 'semi-sync') maybePropose(state, leader, effects);
@@ -85,7 +85,7 @@ function awaitDuplicate(
   const { acks, token } = produce;
   // `awaitAcks` may name any offset. Never wait beyond the log end: the timeout would run before
   // the record exists, and no follower could store it.
-  const isBeyond = range.endOffset > state.log.end;
+  const isBeyond = range.endOffset > state.log.logEndOffset;
   const code =
     checkAcksReachable(state, leader, acks) ?? (isBeyond ? 'SEMI_SYNC_TIMEOUT' : undefined);
   if (code !== undefined) {

@@ -42,9 +42,10 @@ export function onFollowerOpened(
     hasLeft: false,
     stuckAt: response.kind === 'start' ? stuckAt(state, before, opened) : undefined,
     behindSinceMs: role.neverOpened.includes(follower) ? -Infinity : before?.behindSinceMs,
-    logEnd: opened.logEnd < state.log.end ? opened.logEnd : state.log.end,
+    logEndOffset:
+      opened.logEndOffset < state.log.logEndOffset ? opened.logEndOffset : state.log.logEndOffset,
     storedEnd: undefined,
-    logStart: 0,
+    logStartOffset: 0,
     joinsAt: role.semiSync.acknowledgedEnd,
     caughtUpMs: before?.caughtUpMs ?? role.servedMs,
     samples: before?.samples ?? noSamples,
@@ -58,10 +59,10 @@ export function onFollowerOpened(
 function stuckAt(
   { log }: PartitionState,
   before: Progress | undefined,
-  { brokerEpoch, logEnd }: FollowerOpened,
+  { brokerEpoch, logEndOffset }: FollowerOpened,
 ): Offset | undefined {
   if (before?.brokerEpoch !== brokerEpoch || before.hasLeft) return undefined;
-  if (logEnd < before.logEnd || logEnd >= log.end) return undefined;
+  if (logEndOffset < before.logEndOffset || logEndOffset >= log.logEndOffset) return undefined;
   return before.storedEnd ?? before.stuckAt;
 }
 
@@ -75,14 +76,14 @@ export function onFollowerReported(
   if (role.kind !== 'leader' || reported.leaderEpoch !== role.epoch) return;
   const progress = role.followers.get(reported.follower);
   if (progress === undefined || !isCurrentStream(progress, reported)) return;
-  if (reported.logEnd > state.log.end) return; // It cannot describe this leader's log.
-  if (reported.logEnd > progress.logEnd) {
-    progress.logEnd = reported.logEnd;
+  if (reported.logEndOffset > state.log.logEndOffset) return; // It cannot describe this leader's log.
+  if (reported.logEndOffset > progress.logEndOffset) {
+    progress.logEndOffset = reported.logEndOffset;
     progress.stuckAt = undefined;
   }
-  progress.logStart = reported.logStart;
+  progress.logStartOffset = reported.logStartOffset;
   const { storedEnd } = reported;
-  if (storedEnd === undefined || storedEnd > reported.logEnd) return;
+  if (storedEnd === undefined || storedEnd > reported.logEndOffset) return;
   // Below the epoch start, the follower has not verified this epoch yet (rule elections-compare-logs).
   if (storedEnd < role.epochStart) return;
   if (storedEnd <= (progress.storedEnd ?? -1)) return;
@@ -173,13 +174,13 @@ function buildOpenResponse(
   leader: Leader,
   opened: FollowerOpened,
 ): OpenResponse {
-  const { log, watermark } = state;
-  const first = opened.base ?? log.start;
+  const { log, highWatermark } = state;
+  const first = opened.base ?? log.logStartOffset;
   // Batches are sent whole, so an empty follower must start at a batch boundary.
   const isInsideBatch =
-    opened.lastEpoch === undefined && opened.logEnd > first && opened.base !== undefined;
-  if (opened.logEnd < first || isInsideBatch) return { kind: 'reset', logStart: first };
-  const agreement = compareTail(log, opened.lastEpoch, opened.logEnd);
+    opened.lastEpoch === undefined && opened.logEndOffset > first && opened.base !== undefined;
+  if (opened.logEndOffset < first || isInsideBatch) return { kind: 'reset', logStartOffset: first };
+  const agreement = compareTail(log, opened.lastEpoch, opened.logEndOffset);
   if (agreement.kind === 'diverged') {
     const { epoch } = agreement.at;
     const endOffset =
@@ -187,5 +188,11 @@ function buildOpenResponse(
     return { kind: 'diverged', epoch, endOffset };
   }
   const { epochStart } = leader;
-  return { kind: 'start', from: offset(opened.logEnd), epochStart, watermark, logStart: log.start };
+  return {
+    kind: 'start',
+    from: offset(opened.logEndOffset),
+    epochStart,
+    highWatermark,
+    logStartOffset: log.logStartOffset,
+  };
 }

@@ -26,8 +26,11 @@ export function maybePropose(state: PartitionState, leader: Leader, effects: Eff
   const { isr } = leader.committed;
   const added = joiners(state, leader);
   if (added.length > 0) {
-    const { watermark } = state;
-    effects.push({ kind: 'event', event: { event: 'isr-expand-proposed', added, watermark } });
+    const { highWatermark } = state;
+    effects.push({
+      kind: 'event',
+      event: { event: 'isr-expand-proposed', added, watermark: highWatermark },
+    });
     return propose(state, leader, { kind: 'expand', isr: [...isr, ...added] }, effects);
   }
   const healthy = isrWithoutSidelined(state, leader);
@@ -74,13 +77,13 @@ export function onProposalTimer(state: PartitionState, leader: Leader, effects: 
   );
   if (removed.length === 0) return;
   const details = removed.map((node) => ({
-    storedEnd: lastStored(leader, node) ?? state.log.start,
+    storedEnd: lastStored(leader, node) ?? state.log.logStartOffset,
     lagMs: lagMs(state, leader, node),
   }));
-  const logEnd = state.log.end;
+  const logEndOffset = state.log.logEndOffset;
   effects.push({
     kind: 'event',
-    event: { event: 'isr-shrink-proposed', removed, logEnd, details },
+    event: { event: 'isr-shrink-proposed', removed, logEnd: logEndOffset, details },
   });
   const kept = isr.filter((node) => !removed.includes(node));
   propose(state, leader, { kind: 'shrink', isr: kept }, effects);
@@ -188,7 +191,7 @@ export function proposalReason(state: PartitionState, proposal: IsrProposal): Pr
     details.set(`behindMs.${node}`, String(Math.round(lagMs(state, role, node))));
     const stored = role.followers.get(node)?.storedEnd;
     if (stored === undefined) continue;
-    details.set(`behindRecords.${node}`, String(Math.max(0, log.end - stored)));
+    details.set(`behindRecords.${node}`, String(Math.max(0, log.logEndOffset - stored)));
     removedAt.set(node, stored);
   }
   const areSidelined = removed.every((node) => isSidelinedIn(state.metadata, node));

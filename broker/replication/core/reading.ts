@@ -45,7 +45,7 @@ export type ReadVerdict =
   | { readonly kind: 'position-lost'; readonly divergedAt: Offset };
 
 export function decideRead(state: PartitionState, request: ReadRequest): ReadVerdict {
-  const { log, watermark, role } = state;
+  const { log, highWatermark, role } = state;
   if (role.kind === 'stopped') {
     if (role.reason === 'log-failed' && role.isDiskFull)
       return { kind: 'rejected', code: 'DISK_FULL' };
@@ -57,14 +57,14 @@ export function decideRead(state: PartitionState, request: ReadRequest): ReadVer
     divergedAt(state, request.end) ??
     replacedAt(state, request.token);
   if (lost !== undefined) return { kind: 'position-lost', divergedAt: lost };
-  if (request.offset < log.start) return { kind: 'rejected', code: 'OFFSET_OUT_OF_RANGE' };
+  if (request.offset < log.logStartOffset) return { kind: 'rejected', code: 'OFFSET_OUT_OF_RANGE' };
   // Serving from behind the session token would hide what the client has already seen (rule follower-reads).
-  const isBehind = request.token !== undefined && request.token.offset > watermark;
+  const isBehind = request.token !== undefined && request.token.offset > highWatermark;
   if (isBehind) return { kind: 'wait', isBehind: true };
-  const upTo = offset(Math.min(watermark, request.lastStableOffset ?? Infinity));
+  const upTo = offset(Math.min(highWatermark, request.lastStableOffset ?? Infinity));
   if (request.offset < upTo) return { kind: 'serve', from: request.offset, upTo };
-  if (request.offset <= watermark) return { kind: 'wait', isBehind: false };
-  return request.offset > log.end && knowsEnd(state, request)
+  if (request.offset <= highWatermark) return { kind: 'wait', isBehind: false };
+  return request.offset > log.logEndOffset && knowsEnd(state, request)
     ? { kind: 'rejected', code: 'OFFSET_OUT_OF_RANGE' }
     : { kind: 'wait', isBehind: true };
 }
@@ -88,7 +88,7 @@ function knowsEnd(state: PartitionState, { position, token, end }: ReadRequest):
  */
 export function latestOffset(state: PartitionState): Offset | undefined {
   const isStale = state.role.kind === 'leader' && !isWatermarkCurrent(state);
-  return isStale ? undefined : state.watermark;
+  return isStale ? undefined : state.highWatermark;
 }
 
 /**
@@ -100,7 +100,7 @@ export function endOfEpoch(
   epoch: LeaderEpoch,
 ): Position | undefined {
   if (role.kind !== 'leader' || epoch > role.epoch) return undefined;
-  if (epoch === role.epoch) return { epoch, offset: log.end };
+  if (epoch === role.epoch) return { epoch, offset: log.logEndOffset };
   const end = epochEnd(log, epoch);
   // An epoch older than the history is echoed, because "unknown" makes a consumer reset its position.
   return { epoch: end.epoch ?? epoch, offset: end.endOffset };
@@ -111,9 +111,9 @@ export function endOfEpoch(
  * have acknowledged more: after a restart it comes from a checkpoint, and stays there below min
  * ISR.
  */
-export function isWatermarkCurrent({ role, watermark }: PartitionState): boolean {
+export function isWatermarkCurrent({ role, highWatermark }: PartitionState): boolean {
   if (role.kind !== 'leader' && role.kind !== 'follower') return false;
-  return role.epochStart !== undefined && watermark >= role.epochStart;
+  return role.epochStart !== undefined && highWatermark >= role.epochStart;
 }
 
 /**
@@ -122,8 +122,8 @@ export function isWatermarkCurrent({ role, watermark }: PartitionState): boolean
  */
 function divergedAt(state: PartitionState, position: Position | undefined): Offset | undefined {
   if (position === undefined || position.epoch === 0) return undefined;
-  const { log, role, watermark } = state;
-  const { history } = log;
+  const { log, role, highWatermark } = state;
+  const { epochs } = log;
   const hasLeader = role.kind === 'leader' || role.kind === 'follower';
   let { endOffset } = epochEnd(log, position.epoch);
   // An epoch without records still ends the previous one at its start offset.
@@ -131,13 +131,15 @@ function divergedAt(state: PartitionState, position: Position | undefined): Offs
     // The history can list later epochs that have no records: led here before a restart, or fully
     // deleted. A leader compares with its high watermark, or it would report the position as out of
     // range until its first records are committed.
-    const isOpenEnded = endOffset >= (role.kind === 'leader' ? watermark : log.end);
+    const isOpenEnded = endOffset >= (role.kind === 'leader' ? highWatermark : log.logEndOffset);
     // Use the epoch start, not the log end, which is still short on a follower catching up.
     if (isOpenEnded) endOffset = role.epochStart;
-    if (isOpenEnded && endOffset <= watermark && endOffset < position.offset) return endOffset;
+    if (isOpenEnded && endOffset <= highWatermark && endOffset < position.offset) return endOffset;
   }
-  const isClosed = history.some((entry) => entry.epoch > position.epoch);
-  return isClosed && endOffset < watermark && endOffset < position.offset ? endOffset : undefined;
+  const isClosed = epochs.some((entry) => entry.epoch > position.epoch);
+  return isClosed && endOffset < highWatermark && endOffset < position.offset
+    ? endOffset
+    : undefined;
 }
 
 /**
@@ -146,9 +148,9 @@ function divergedAt(state: PartitionState, position: Position | undefined): Offs
  * log. Only a token names its record's epoch exactly; other positions may name one not yet copied.
  */
 function replacedAt(state: PartitionState, token: Position | undefined): Offset | undefined {
-  const { log, watermark } = state;
+  const { log, highWatermark } = state;
   if (token === undefined || token.epoch === 0) return undefined;
-  const isKept = token.offset > log.start && token.offset <= watermark;
-  const isReplaced = isKept && !log.history.some(({ epoch }) => epoch === token.epoch);
+  const isKept = token.offset > log.logStartOffset && token.offset <= highWatermark;
+  const isReplaced = isKept && !log.epochs.some(({ epoch }) => epoch === token.epoch);
   return isReplaced ? offset(token.offset - 1) : undefined;
 }

@@ -102,8 +102,9 @@ export function onManifestClaimed(
   if (metadata?.leaderEpoch !== leaderEpoch || !waitsToLead(state) || log.isTruncating) return;
   if (!lastBatchDiffers && continuesUploaded(log, uploaded))
     return becomeLeader(state, metadata, effects);
-  if (log.end > log.start) return truncateLog(state, { to: log.start, keepCopy: true }, effects);
-  const offsets = { leaderEpoch, logStart: log.start, uploadedEnd: uploaded.endOffset };
+  if (log.logEndOffset > log.logStartOffset)
+    return truncateLog(state, { to: log.logStartOffset, keepCopy: true }, effects);
+  const offsets = { leaderEpoch, logStart: log.logStartOffset, uploadedEnd: uploaded.endOffset };
   effects.push({ kind: 'event', event: { event: 'log-restarted-from-bucket', ...offsets } });
   resetLog(state, uploaded.endOffset, effects);
 }
@@ -167,5 +168,5 @@ function sendElectionReport(state: PartitionState, epoch: LeaderEpoch, effects: 
 
 function reportedEnd({ role, log }: PartitionState): Offset {
   const limit = role.kind === 'electing' ? role.electionReportLimit : undefined;
-  return limit !== undefined && limit < log.stored ? limit : log.stored;
+  return limit !== undefined && limit < log.storedEnd ? limit : log.storedEnd;
 }

@@ -61,7 +61,11 @@ export function nextSemiSyncChange(
     return isRequested ? 'open' : undefined;
   }
   const isUnused = configured === 0 || leader.servedMs - semiSync.usedMs > maxIdleMs;
-  if (isUnused && waiting.semiSync.length === 0 && state.watermark >= semiSync.acknowledgedEnd) {
+  if (
+    isUnused &&
+    waiting.semiSync.length === 0 &&
+    state.highWatermark >= semiSync.acknowledgedEnd
+  ) {
     return 'close';
   }
   const isSettled =

@@ -35,15 +35,15 @@ import type { PartitionState } from './state.ts';
 export interface PartitionStart {
   readonly self: NodeId;
   readonly brokerEpoch: BrokerEpoch;
-  readonly logStart: Offset;
-  readonly logEnd: Offset;
-  /** Defaults to `logEnd`. Lower if a previous replica in this process left unflushed batches. */
+  readonly logStartOffset: Offset;
+  readonly logEndOffset: Offset;
+  /** Defaults to `logEndOffset`. Lower if a previous replica in this process left unflushed batches. */
   readonly storedEnd?: Offset;
-  readonly history: EpochHistory;
+  readonly epochs: EpochHistory;
   /**
    * The checkpointed high watermark. It is clamped to the log, which recovery may have shortened.
    */
-  readonly watermark: Offset;
+  readonly highWatermark: Offset;
   readonly verifiedEpoch: LeaderEpoch;
   readonly isSuspect: boolean;
   /** The latest epoch that an earlier process or replica on this node may have led. */
@@ -56,23 +56,26 @@ export interface PartitionStart {
 /** Creates a replica that has applied no metadata yet. */
 export function createPartition(start: PartitionStart): PartitionState {
   invariant(
-    start.logStart <= start.logEnd,
+    start.logStartOffset <= start.logEndOffset,
     'the log start offset must not exceed the log end offset',
   );
-  const watermark = Math.max(start.logStart, Math.min(start.watermark, start.logEnd));
+  const highWatermark = Math.max(
+    start.logStartOffset,
+    Math.min(start.highWatermark, start.logEndOffset),
+  );
   return {
     self: start.self,
     brokerEpoch: start.brokerEpoch,
     metadata: undefined,
     log: {
-      start: start.logStart,
-      end: start.logEnd,
-      stored: start.storedEnd ?? start.logEnd,
+      logStartOffset: start.logStartOffset,
+      logEndOffset: start.logEndOffset,
+      storedEnd: start.storedEnd ?? start.logEndOffset,
       truncations: 0,
       isTruncating: false,
-      history: [...start.history],
+      epochs: [...start.epochs],
     },
-    watermark: offset(watermark),
+    highWatermark: offset(highWatermark),
     verifiedEpoch: start.verifiedEpoch,
     persistingEpoch: start.verifiedEpoch,
     followedUncleanEpoch: undefined,

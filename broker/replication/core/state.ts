@@ -29,7 +29,7 @@ export interface PartitionState {
   metadata: PartitionMetadata | undefined;
   readonly log: LogState;
   /** The high watermark. It decreases only after an unclean election or a log reset. */
-  watermark: Offset;
+  highWatermark: Offset;
   /** The highest epoch whose start the stored log has reached. Durable; see `verified-epoch.ts`. */
   verifiedEpoch: LeaderEpoch;
   /** The verified epoch that is being written; at least `verifiedEpoch`. */
@@ -50,17 +50,17 @@ export interface PartitionState {
 /** The state machine's view of the log, which runs ahead of the files. */
 interface LogState {
   /** The log start offset. */
-  start: Offset;
+  logStartOffset: Offset;
   /** The log end offset, including appends that have not been written yet. */
-  end: Offset;
+  logEndOffset: Offset;
   /** Records below this offset are durable under the topic's flush policy. */
-  stored: Offset;
+  storedEnd: Offset;
   /** The number of truncations so far. Flushes that began before the last one are ignored. */
   truncations: number;
   /** While a truncation is in flight, nothing is appended or reported (rule truncation-is-crash-safe). */
   isTruncating: boolean;
   /** The epochs that have records. A pure function of the log. */
-  history: EpochStart[];
+  epochs: EpochStart[];
 }
 
 export type Role =
@@ -143,11 +143,11 @@ export interface Progress {
    */
   behindSinceMs: number | undefined;
   /** The reported log end offset, capped at the leader's. */
-  logEnd: Offset;
+  logEndOffset: Offset;
   /** Undefined until the first report at or above the start of the epoch. */
   storedEnd: Offset | undefined;
   /** The reported log start offset, or 0 before the first report. */
-  logStart: number;
+  logStartOffset: number;
   /**
    * The end of the semi-sync acknowledgements when this stream opened. A replica that lost its
    * storage may have been counted for any of them, so it must store this much to join the ISR.

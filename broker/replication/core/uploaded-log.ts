@@ -44,13 +44,13 @@ export function mustCheckUploaded(
 
 /** Whether the log reaches the end of the uploaded records, and belongs to the same history. */
 export function continuesUploaded(
-  log: Pick<PartitionState['log'], 'start' | 'end' | 'history'>,
+  log: Pick<PartitionState['log'], 'logStartOffset' | 'logEndOffset' | 'epochs'>,
   { endOffset, epochs }: UploadedLog,
 ): boolean {
-  if (log.end < endOffset) return false;
+  if (log.logEndOffset < endOffset) return false;
   // A replica deletes local records only where they match the uploaded ones.
-  if (log.start >= endOffset || epochs.length === 0) return true;
-  return epochAt(log.history, offset(endOffset - 1)) === latestEpoch(epochs);
+  if (log.logStartOffset >= endOffset || epochs.length === 0) return true;
+  return epochAt(log.epochs, offset(endOffset - 1)) === latestEpoch(epochs);
 }
 
 /** Decides a read below the local log start offset. */
@@ -65,7 +65,7 @@ export function decideRemoteRead(
   const isInGap =
     token !== undefined &&
     token.offset > (uploaded?.endOffset ?? 0) &&
-    token.offset <= state.log.start;
+    token.offset <= state.log.logStartOffset;
   return decideRead(
     withUploaded(state, uploaded),
     isInGap ? { ...request, token: undefined } : request,
@@ -85,7 +85,7 @@ export function endOfEpochWithUploaded(
 ): Position | undefined {
   const mayBeInGap =
     uploaded !== undefined &&
-    uploaded.endOffset < state.log.start &&
+    uploaded.endOffset < state.log.logStartOffset &&
     epoch > (latestEpoch(uploaded.epochs) ?? -1);
   return endOfEpoch(mayBeInGap ? state : withUploaded(state, uploaded), epoch);
 }
@@ -93,9 +93,9 @@ export function endOfEpochWithUploaded(
 /** A copy of the state whose log includes the uploaded records, for deciding reads. */
 function withUploaded(state: PartitionState, uploaded: UploadedLog | undefined): PartitionState {
   const { log } = state;
-  if (uploaded === undefined || uploaded.startOffset >= log.start) return state;
-  const older = uploaded.epochs.filter(({ startOffset }) => startOffset < log.start);
-  const newer = log.history.filter(({ epoch }) => epoch > (latestEpoch(older) ?? -1));
+  if (uploaded === undefined || uploaded.startOffset >= log.logStartOffset) return state;
+  const older = uploaded.epochs.filter(({ startOffset }) => startOffset < log.logStartOffset);
+  const newer = log.epochs.filter(({ epoch }) => epoch > (latestEpoch(older) ?? -1));
   const history = [...older, ...newer];
-  return { ...state, log: { ...log, start: uploaded.startOffset, history } };
+  return { ...state, log: { ...log, logStartOffset: uploaded.startOffset, epochs: history } };
 }

@@ -24,7 +24,7 @@ export function maybeVerify(
   effects: Effect[],
 ): void {
   if (epoch <= state.persistingEpoch) return;
-  if (state.log.stored < epochStart) return;
+  if (state.log.storedEnd < epochStart) return;
   state.persistingEpoch = epoch;
   effects.push({ kind: 'persist-verified-epoch', epoch });
 }

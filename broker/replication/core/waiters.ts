@@ -26,12 +26,12 @@ export function enqueue(queue: Waiter[], waiter: Waiter): void {
 export function completeWaiters(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { waiting, semiSync } = leader;
   if (waiting.leader.length > 0) {
-    acknowledgeBelow(state, waiting.leader, state.log.stored, effects);
+    acknowledgeBelow(state, waiting.leader, state.log.storedEnd, effects);
   }
   if (waiting.semiSync.length > 0 || semiSync.fallbackUntil !== undefined) {
     completeSemiSync(state, leader, effects);
   }
-  if (waiting.all.length > 0) acknowledgeBelow(state, waiting.all, state.watermark, effects);
+  if (waiting.all.length > 0) acknowledgeBelow(state, waiting.all, state.highWatermark, effects);
 }
 
 export function acknowledge(
@@ -43,12 +43,12 @@ export function acknowledge(
   const { token, baseOffset, endOffset, isDuplicate } = waiter;
   const leader = state.role;
   if (leader.kind !== 'leader') return;
-  const { history } = state.log;
+  const { epochs } = state.log;
   const receipt = {
     baseOffset,
     endOffset,
     // If the batch's base offset has been deleted, its remainder belongs to the oldest epoch.
-    leaderEpoch: epochAt(history, baseOffset) ?? history[0]?.epoch ?? leader.epoch,
+    leaderEpoch: epochAt(epochs, baseOffset) ?? epochs[0]?.epoch ?? leader.epoch,
     storedBy: storedBy(state, leader, endOffset),
     isrSize: leader.committed.isr.length,
     isFallback,
@@ -112,7 +112,7 @@ function acknowledgeFallback(state: PartitionState, leader: Leader, effects: Eff
   const queue = leader.waiting.semiSync;
   let count = 0;
   for (const waiter of queue) {
-    if (waiter.endOffset > state.log.stored || waiter.fallbackAtMs === Infinity) break;
+    if (waiter.endOffset > state.log.storedEnd || waiter.fallbackAtMs === Infinity) break;
     acknowledge(state, waiter, true, effects);
     count++;
   }
@@ -137,12 +137,12 @@ function fallBackIfOverdue(state: PartitionState, leader: Leader, effects: Effec
   const isLate = waiting.semiSync.some(
     ({ fallbackAtMs, endOffset }) =>
       (isOverdue ? fallbackAtMs < Infinity : fallbackAtMs <= nowMs) &&
-      endOffset <= state.log.stored,
+      endOffset <= state.log.storedEnd,
   );
   if (!isLate) return;
   if (semiSync.fallbackUntil === undefined) {
-    semiSync.fallbackUntil = state.log.end;
-    const holders = storedBy(state, leader, state.log.stored);
+    semiSync.fallbackUntil = state.log.logEndOffset;
+    const holders = storedBy(state, leader, state.log.storedEnd);
     effects.push({ kind: 'event', event: { event: 'semi-sync-degraded', storedBy: holders } });
   }
   acknowledgeFallback(state, leader, effects);
@@ -166,7 +166,7 @@ function fail(token: number, code: ErrorCode, effects: Effect[]): void {
 }
 
 function storedBy(state: PartitionState, leader: Leader, end: Offset): NodeId[] {
-  const holders: NodeId[] = state.log.stored >= end ? [state.self] : [];
+  const holders: NodeId[] = state.log.storedEnd >= end ? [state.self] : [];
   for (const node of leader.followers.keys()) {
     const stored = countedEnd(state, leader, node);
     if (stored !== undefined && stored >= end) holders.push(node);

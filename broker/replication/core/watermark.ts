@@ -28,15 +28,15 @@ export function advanceWatermark(state: PartitionState, leader: Leader, effects:
   }
   if (lowest === undefined) return;
   const joining = leader.awaited && countedEnd(state, leader, leader.awaited.node);
-  if (joining !== undefined && joining <= state.watermark) return; // Rule watermark-waits-for-joiners.
+  if (joining !== undefined && joining <= state.highWatermark) return; // Rule watermark-waits-for-joiners.
   raiseWatermark(state, joining !== undefined && joining < lowest ? joining : lowest, effects);
 }
 
 /** Raises the high watermark, capped at the log end offset. A lower value is stale and ignored. */
 export function raiseWatermark(state: PartitionState, target: Offset, effects: Effect[]): void {
-  const reached = target < state.log.end ? target : state.log.end;
-  if (reached <= state.watermark) return;
-  state.watermark = reached;
+  const reached = target < state.log.logEndOffset ? target : state.log.logEndOffset;
+  if (reached <= state.highWatermark) return;
+  state.highWatermark = reached;
   effects.push({ kind: 'watermark', offset: reached });
 }
 
@@ -51,5 +51,5 @@ export function countedEnd(
 ): Offset | undefined {
   if (node !== state.self) return leader.followers.get(node)?.storedEnd;
   const isVerified = state.verifiedEpoch >= leader.epoch;
-  return isVerified ? state.log.stored : undefined;
+  return isVerified ? state.log.storedEnd : undefined;
 }

@@ -110,7 +110,7 @@ export class ReplicaReceiver {
       partitionEpoch: effect.partitionEpoch,
       brokerEpoch: effect.brokerEpoch,
       lastEpoch: effect.lastEpoch,
-      logEnd: effect.logEnd,
+      logEnd: effect.logEndOffset,
       stream: effect.stream,
     });
     this.#schedule();
@@ -119,16 +119,16 @@ export class ReplicaReceiver {
   report(replica: Replica, effect: Report): void {
     const slot = this.#byReplica.get(replica);
     if (slot === undefined || slot.stream !== effect.stream) return;
-    const { stream, leaderEpoch, logEnd, storedEnd, logStart } = effect;
+    const { stream, leaderEpoch, logEndOffset, storedEnd, logStartOffset } = effect;
     const { number } = slot;
     const isUnread = !replica.hasReaders;
     this.#reports.set(number, {
       slot: number,
       stream,
       leaderEpoch,
-      logEnd,
+      logEnd: logEndOffset,
       storedEnd,
-      logStart,
+      logStart: logStartOffset,
       isUnread,
     });
     if (slot.reportedStoredEnd === storedEnd) return this.#checkSoon();
@@ -201,20 +201,20 @@ export class ReplicaReceiver {
       // Delete before appending: on a full disk, the first append stops the replica.
       const { role } = slot.replica.state;
       if (role.kind === 'follower' && role.phase === 'started')
-        this.#followLogStart(slot, response.logStart);
+        this.#followLogStart(slot, response.logStartOffset);
     }
     const backlogged = this.#appendBatches(frame, payload);
     for (const update of frame.watermarks) {
       const slot = this.#slots.get(update.slot);
       if (slot?.stream !== update.stream) continue;
       const { stream, leaderEpoch, highWatermark } = update;
-      const baseOffset = slot.replica.log.endOffset;
+      const baseOffset = slot.replica.log.logEndOffset;
       slot.replica.appendReplicated({
         stream,
         leaderEpoch,
         baseOffset,
         bytes: noBytes,
-        watermark: highWatermark,
+        highWatermark,
       });
       // This must follow the high watermark update above, against which it is checked.
       this.#followLogStart(slot, update.logStart);
@@ -222,11 +222,11 @@ export class ReplicaReceiver {
     this.#returnCredit(payload.length, backlogged);
   }
 
-  #followLogStart(slot: ReceiverSlot, logStart: Offset): void {
+  #followLogStart(slot: ReceiverSlot, logStartOffset: Offset): void {
     // Compare with the core's start offset: it is the one reported, and may trail the log's.
-    if (logStart <= slot.replica.state.log.start) return;
+    if (logStartOffset <= slot.replica.state.log.logStartOffset) return;
     slot.start ??= new LogStartFollower(slot.replica, this.#options);
-    slot.start.advanceTo(logStart, slot.stream);
+    slot.start.advanceTo(logStartOffset, slot.stream);
   }
 
   /** Appends each slot's part of the payload. Returns the replicas whose logs are backlogged. */
@@ -253,7 +253,7 @@ export class ReplicaReceiver {
           leaderEpoch,
           baseOffset,
           bytes,
-          watermark: highWatermark,
+          highWatermark,
         });
       if (!isValid) {
         this.#abort(
@@ -369,12 +369,12 @@ function decodeOpenResponse({
   switch (response?.kind) {
     case 'start': {
       const { from, epochStart, highWatermark, logStart } = response.value;
-      return { kind: 'start', from, epochStart, watermark: highWatermark, logStart };
+      return { kind: 'start', from, epochStart, highWatermark, logStartOffset: logStart };
     }
     case 'diverging':
       return { kind: 'diverged', epoch: response.value.epoch, endOffset: response.value.endOffset };
     case 'reset':
-      return { kind: 'reset', logStart: response.value.logStart };
+      return { kind: 'reset', logStartOffset: response.value.logStart };
     case 'refused': {
       const code = rejectionCodes.find((known) => known === response.value);
       return code === undefined ? undefined : { kind: 'rejected', code };

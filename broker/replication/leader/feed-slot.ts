@@ -104,7 +104,7 @@ export class FeedSlot implements LogSubscriber {
       this.#isStarted &&
       !this.#isReading &&
       this.#inFlightBytes < windowBytes &&
-      this.#nextOffset < this.replica.log.endOffset
+      this.#nextOffset < this.replica.log.logEndOffset
     );
   }
 
@@ -140,8 +140,8 @@ export class FeedSlot implements LogSubscriber {
 
   /** A follower can delete only records that it has, so never name a start beyond what was sent. */
   get #logStartToSend(): Offset {
-    const { startOffset } = this.replica.log;
-    return startOffset < this.#nextOffset ? startOffset : this.#nextOffset;
+    const { logStartOffset } = this.replica.log;
+    return logStartOffset < this.#nextOffset ? logStartOffset : this.#nextOffset;
   }
 
   /** Passes the follower's open request to the core. `base` comes from `findFirstBatch`. */
@@ -156,7 +156,7 @@ export class FeedSlot implements LogSubscriber {
       leaderEpoch: request.leaderEpoch,
       partitionEpoch: request.partitionEpoch,
       lastEpoch: request.lastEpoch,
-      logEnd: request.logEnd,
+      logEndOffset: request.logEnd,
       ...(base === undefined ? {} : { base }),
     });
   }
@@ -244,9 +244,9 @@ export class FeedSlot implements LogSubscriber {
       brokerEpoch: this.brokerEpoch,
       stream,
       leaderEpoch: epoch,
-      logEnd,
+      logEndOffset: logEnd,
       storedEnd,
-      logStart,
+      logStartOffset: logStart,
     });
   }
 
@@ -258,11 +258,12 @@ export class FeedSlot implements LogSubscriber {
     const fetched = this.#fetched;
     const from = this.#nextOffset;
     this.#fetched = undefined;
-    if (from >= log.startOffset)
-      return fetched ?? log.borrowLocal(from, { maxBytes, below: log.endOffset });
+    if (from >= log.logStartOffset)
+      return fetched ?? log.borrowLocal(from, { maxBytes, upTo: log.logEndOffset });
     // Below the log start offset, only the batch that contains it can still be sent.
     if (from !== this.#firstBatchOffset) return undefined;
-    const read = fetched ?? log.borrowLocal(log.startOffset, { maxBytes, below: log.endOffset });
+    const read =
+      fetched ?? log.borrowLocal(log.logStartOffset, { maxBytes, upTo: log.logEndOffset });
     if (read instanceof Promise) return read;
     const first = read.buffers[0];
     return first !== undefined && baseOffsetOf(first) === from ? read : undefined;
@@ -322,14 +323,14 @@ export function findFirstBatch(
   log: ReplicaLog,
   { lastEpoch, logEnd }: Pick<OpenReplica, 'lastEpoch' | 'logEnd'>,
 ): Promise<Offset | undefined> | undefined {
-  const start = log.startOffset;
+  const start = log.logStartOffset;
   if (lastEpoch === undefined) {
     // An empty follower beyond this log's end has to restart its log anyway.
-    if (logEnd > log.endOffset) return undefined;
+    if (logEnd > log.logEndOffset) return undefined;
     const at = logEnd > start ? logEnd : start;
     return at > 0 ? log.baseOf(at) : undefined;
   }
   // Compaction may have merged empty batches across both the follower's end and the log start.
   if (logEnd < start) return log.baseOf(start).then((base) => (base < logEnd ? undefined : base));
-  return lastEpoch < (log.history[0]?.epoch ?? 0) ? log.baseOf(start) : undefined;
+  return lastEpoch < (log.epochs[0]?.epoch ?? 0) ? log.baseOf(start) : undefined;
 }

@@ -93,7 +93,7 @@ export class FollowerFeed implements SlotFeed {
     const result = encodeOpenResponse(response, slot);
     this.#responses.push({ slot: slot.number, stream, leaderEpoch, result });
     if (result?.kind === 'start' && response.kind === 'start') {
-      const end = replica.additions?.get(this.follower)?.logEnd ?? replica.log.endOffset;
+      const end = replica.additions?.get(this.follower)?.logEndOffset ?? replica.log.logEndOffset;
       const throttledBelow = this.#options.isThrottled(replica) ? end : offset(0);
       slot.start(response.from, leaderEpoch, throttledBelow);
       this.#scheduler.add(slot);
@@ -236,8 +236,8 @@ export class FollowerFeed implements SlotFeed {
       }
       const read = this.#read(slot, Math.min(frame.freeBytes, limits.targetRpcMessageBytes));
       if (read === undefined) {
-        const watermark = slot.takeWatermark();
-        if (watermark !== undefined) frame.addWatermark(watermark);
+        const update = slot.takeWatermark();
+        if (update !== undefined) frame.addWatermark(update);
         continue;
       }
       if (slot.isThrottled) throttle.consume(read.bytes);
@@ -385,16 +385,19 @@ function rejectedOpen(slot: number, stream: number, leaderEpoch: LeaderEpoch): W
 function encodeOpenResponse(response: OpenResponse, slot: FeedSlot): WireOpenResponse['result'] {
   switch (response.kind) {
     case 'start': {
-      const { epochStart, watermark: highWatermark, from, logStart } = response;
+      const { epochStart, highWatermark, from, logStartOffset } = response;
       const producers = slot.producersBelow(from);
       // The first batch would end the follower's only chance to get them, so it has to ask again.
       if (producers === 'loading') return { kind: 'refused', value: 'NOT_LEADER' };
-      return { kind: 'start', value: { epochStart, highWatermark, from, logStart, producers } };
+      return {
+        kind: 'start',
+        value: { epochStart, highWatermark, from, logStart: logStartOffset, producers },
+      };
     }
     case 'diverged':
       return { kind: 'diverging', value: { epoch: response.epoch, endOffset: response.endOffset } };
     case 'reset':
-      return { kind: 'reset', value: { logStart: response.logStart } };
+      return { kind: 'reset', value: { logStart: response.logStartOffset } };
     case 'rejected':
       return { kind: 'refused', value: response.code };
   }

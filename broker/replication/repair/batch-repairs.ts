@@ -276,7 +276,7 @@ async function copyUploaded(
 ): Promise<CopyBatchesResponse> {
   const below = offset(remote.deletableEnd);
   if (from < remote.startOffset || from >= below) return { ...noCopy, status: 'absent' };
-  const { buffers } = await remote.read(from, { maxBytes, below });
+  const { buffers } = await remote.read(from, { maxBytes, upTo: below });
   return { ...noCopy, status: 'intact', batches: Buffer.concat(buffers) };
 }
 

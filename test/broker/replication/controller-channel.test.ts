@@ -194,12 +194,12 @@ describe('ControllerChannel with a late response', () => {
       ...{ stream: epoch, leaderEpoch: leaderEpoch(epoch) },
     });
     const report = (id: number, epoch: number, end: number): void => {
-      const ends = { logEnd: offset(end), storedEnd: offset(end) };
+      const ends = { logEndOffset: offset(end), storedEnd: offset(end) };
       driver.step({
         kind: 'follower-reported',
         ...streamOf(id, epoch),
         ...ends,
-        logStart: offset(0),
+        logStartOffset: offset(0),
       });
     };
     /** Leads `epoch` until node 3 has caught up and is proposed. */
@@ -207,7 +207,7 @@ describe('ControllerChannel with a late response', () => {
       driver.step(committed(change, { leaderEpoch: leaderEpoch(epoch), isr: nodes(1, 2) }));
       await world.settle();
       for (const id of [2, 3]) {
-        const empty = { lastEpoch: undefined, logEnd: offset(0) };
+        const empty = { lastEpoch: undefined, logEndOffset: offset(0) };
         driver.step({
           kind: 'follower-opened',
           ...streamOf(id, epoch),
@@ -252,7 +252,7 @@ describe('ControllerChannel batching', () => {
     const stopped = { phase: 'closed', storedEnd: offset(123_456), caughtUpMs: 0 };
     const followers = new Map(isr.slice(1).map((node) => [node, stopped]));
     const role = { kind: 'leader', committed: { isr }, followers, servedMs: 60_000 };
-    const log = { end: offset(987_654_321), endOffset: offset(987_654_321) };
+    const log = { logEndOffset: offset(987_654_321) };
     return {
       ...{ topicId: topicId(uuid(1)), partition: partitionNumber(partition) },
       log: { ...log, bytesBetween: () => Promise.resolve(1_234_567_890) },
@@ -333,7 +333,7 @@ describe('ControllerChannel election reports', () => {
       const replica = {
         partition,
         state,
-        log: { history: [] },
+        log: { epochs: [] },
         step,
       } as unknown as PartitionDriver;
       step();
@@ -389,7 +389,7 @@ describe('ControllerChannel election reports', () => {
       ...{ topicId: topicId(uuid(1)), partition: partitionNumber(0) },
       state: { role: { kind: 'electing' }, metadata: { leader: undefined, leaderEpoch: epoch } },
       // The log was damaged once and has been repaired, so `intactEnd` must be ignored.
-      log: { startOffset: 0, intactEnd: 5, history: [] },
+      log: { logStartOffset: 0, intactEnd: 5, epochs: [] },
       step: sendReport,
     } as unknown as PartitionDriver;
 

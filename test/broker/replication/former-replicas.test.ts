@@ -63,7 +63,7 @@ describe('closing a replica during a truncation', () => {
     const response = { kind: 'diverged', epoch: leaderEpoch(1), endOffset: offset(to) } as const;
     const { streams: stream } = driver.state;
     driver.step({ kind: 'open-responded', stream, leaderEpoch: leaderEpoch(1), response });
-    expect(driver.state.log).toMatchObject({ end: to, isTruncating: true });
+    expect(driver.state.log).toMatchObject({ logEndOffset: to, isTruncating: true });
     return { world, manager, log, failures };
   }
 
@@ -112,7 +112,10 @@ describe('closing a replica during a truncation', () => {
     );
     await world.settle(20_000);
     expect(log.logEndOffset).toBe(2);
-    expect(manager.find(theTopic, key.partition)?.state.log).toMatchObject({ end: 2, stored: 2 });
+    expect(manager.find(theTopic, key.partition)?.state.log).toMatchObject({
+      logEndOffset: 2,
+      storedEnd: 2,
+    });
     manager.stop();
   });
 });
@@ -154,8 +157,8 @@ describe('a replica reopened after corruption', () => {
       kind: 'start',
       from: offset(2),
       epochStart: none,
-      watermark: none,
-      logStart: offset(0),
+      highWatermark: none,
+      logStartOffset: offset(0),
     } as const;
     const at = { stream: former.state.streams, leaderEpoch: leaderEpoch(1) };
     former.step({ kind: 'open-responded', ...at, response });
@@ -199,10 +202,10 @@ describe('a replica reopened after corruption', () => {
     const [driver] = manager.replicas();
     expect(driver).not.toBe(former);
     expect([driver?.state.role.kind, driver?.log.storedEnd]).toEqual(['leader', 1]);
-    expect(driver?.state.log.stored).toBe(1);
+    expect(driver?.state.log.storedEnd).toBe(1);
     slow.remove();
     await world.settle();
-    expect(driver?.state.log.stored).toBe(2);
+    expect(driver?.state.log.storedEnd).toBe(2);
     manager.stop();
   });
 });
@@ -225,12 +228,12 @@ describe('a replica reopened after a full disk', () => {
       kind: 'start',
       from: none,
       epochStart: none,
-      watermark: none,
-      logStart: offset(0),
+      highWatermark: none,
+      logStartOffset: offset(0),
     } as const;
     former.step({ kind: 'open-responded', ...at, response });
     const bytes = batch({ baseOffset: 0, epoch: 1 });
-    former.appendReplicated({ ...at, baseOffset: none, bytes, watermark: none });
+    former.appendReplicated({ ...at, baseOffset: none, bytes, highWatermark: none });
     expect(emitted).toContain('DISK_FULL');
 
     world.disk.capacityBytes = capacityBytes;

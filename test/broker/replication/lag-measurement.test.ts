@@ -64,7 +64,7 @@ describe('followerLags', () => {
   it('reports the age of the last stored offset under continuous writes', () => {
     const state = caughtUp();
     for (let second = 3; second < 10; second++) {
-      report(state, 3, state.log.end);
+      report(state, 3, state.log.logEndOffset);
       produce(state);
       fireTimer(state, second * 1_000, 100);
     }
@@ -99,7 +99,7 @@ describe('followerLags', () => {
     });
     applyInput(state, {
       ...{ kind: 'follower-opened', follower: nodeId(3), brokerEpoch: brokerEpoch(3), stream: 1 },
-      ...{ leaderEpoch: epoch, lastEpoch: leaderEpoch(1), logEnd: offset(900) },
+      ...{ leaderEpoch: epoch, lastEpoch: leaderEpoch(1), logEndOffset: offset(900) },
       partitionEpoch: partitionEpoch(1),
     });
     report(state, 3, 950);

@@ -217,7 +217,7 @@ describe('LogMaintenance', () => {
     flipBit(world.disk, `/data/logs/${keyOf(0).topicId}-0/${name}`, 8 * 500);
     maintenance.start();
     for (let attempt = 0; attempt < 3; attempt++) {
-      const range = { maxBytes: 1_000, below: offset(10) };
+      const range = { maxBytes: 1_000, upTo: offset(10) };
       const reading = Promise.resolve(drivers[0]?.log.borrow(offset(at), range));
       await expect(world.run(reading)).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
       await world.settle(6_000);
@@ -233,7 +233,7 @@ describe('LogMaintenance', () => {
     const { maintenance, drivers, damages } = await setup(world);
     const read = (at: number) =>
       world.run(
-        Promise.resolve(drivers[0]?.log.borrow(offset(at), { maxBytes: 1, below: offset(10) })),
+        Promise.resolve(drivers[0]?.log.borrow(offset(at), { maxBytes: 1, upTo: offset(10) })),
       );
     await read(0);
     const name = (await world.files())[1] ?? '';

@@ -79,13 +79,13 @@ describe('a replica during a truncation', () => {
     const lead = leaderSetter(driver);
     lead(1, 1);
     for (let sequence = 0; sequence < 3; sequence++) produceTo(driver, sequence);
-    expect(driver.state.log).toMatchObject({ end: 3, stored: 0 });
+    expect(driver.state.log).toMatchObject({ logEndOffset: 3, storedEnd: 0 });
     lead(2, 2);
     const { streams: stream } = driver.state;
     const response = { kind: 'diverged', epoch: leaderEpoch(1), endOffset: offset(2) } as const;
     driver.step({ kind: 'open-responded', stream, leaderEpoch: leaderEpoch(2), response });
     await world.settle(10_000);
-    expect(driver.state.log).toMatchObject({ end: 2, stored: 2, isTruncating: false });
+    expect(driver.state.log).toMatchObject({ logEndOffset: 2, storedEnd: 2, isTruncating: false });
   });
 
   /**
@@ -104,14 +104,14 @@ describe('a replica during a truncation', () => {
     await world.settle(500);
     lead(undefined, 3);
     lead(1, 4);
-    expect(driver.log.endOffset).toBe(3);
+    expect(driver.log.logEndOffset).toBe(3);
     return { world, driver, dial };
   }
 
   it('starts the epoch at the truncation offset when elected in the meantime', async () => {
     const { world, driver } = await electedWhileTruncating();
     await world.settle(10_000);
-    expect(driver.log.history).toEqual([
+    expect(driver.log.epochs).toEqual([
       { epoch: 1, startOffset: 0 },
       { epoch: 4, startOffset: 1 },
     ]);
@@ -122,11 +122,11 @@ describe('a replica during a truncation', () => {
     const link = dial(3);
     const sentFrom = () =>
       link.frames.flatMap(({ batches }) => batches.map((item) => item.baseOffset));
-    link.open({ incarnation: 3, stream: 1, logEnd: 1, epoch: 4 });
+    link.open({ incarnation: 3, stream: 1, logEndOffset: 1, epoch: 4 });
     await world.settle(10_000);
     expect(sentFrom()).toEqual([]);
 
-    link.open({ incarnation: 3, stream: 2, logEnd: 1, epoch: 4 });
+    link.open({ incarnation: 3, stream: 2, logEndOffset: 1, epoch: 4 });
     produceTo(driver, 0);
     await world.settle(10_000);
     expect(sentFrom()).toEqual([1]);
@@ -205,7 +205,7 @@ describe('a replica following an uncleanly elected leader', () => {
     const { world, driver } = await startReplica(2, endpoint);
     driver.step({ kind: 'metadata', metadata: metadata({}) });
     await world.settle(1_000);
-    expect(driver.state.log).toMatchObject({ start: 10, end: 10, history: [] });
+    expect(driver.state.log).toMatchObject({ logStartOffset: 10, logEndOffset: 10, epochs: [] });
     driver.step({ kind: 'metadata', metadata: metadata(unclean) });
     for (let exchange = 0; exchange < 10; exchange++) {
       await world.settle(100);
@@ -226,7 +226,12 @@ describe('a replica following an uncleanly elected leader', () => {
       }
       if (epoch === 2) return;
       const begin = offset(0);
-      const value = { epochStart: begin, from: begin, highWatermark: begin, logStart: offset(0) };
+      const value = {
+        epochStart: begin,
+        from: begin,
+        highWatermark: begin,
+        logStart: offset(0),
+      };
       send({ opened: [{ ...opened, result: { kind: 'start', value } }] });
       const bytes = Buffer.concat([0, 1, 2].map((baseOffset) => batch({ baseOffset, epoch: 1 })));
       const sent = { ...opened, baseOffset: begin, highWatermark: offset(3), bytes: bytes.length };
@@ -248,7 +253,7 @@ describe('a replica following an uncleanly elected leader', () => {
     await world.run(deleting);
     await world.settle(20_000);
     expect([log.logStartOffset, log.logEndOffset]).toEqual([1, 1]);
-    expect(driver.state.log).toMatchObject({ start: 1, end: 1 });
+    expect(driver.state.log).toMatchObject({ logStartOffset: 1, logEndOffset: 1 });
   });
 
   it('fails only the replica, recoverably, when there is no space to copy the truncated records', async () => {

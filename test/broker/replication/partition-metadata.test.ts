@@ -38,7 +38,7 @@ describe('a replica that moves within a machine', () => {
     report(state, 2, 1);
     const shrunk = applyInput(state, committed(2, { duplicates, isr: nodes(1, 2) }));
     expect(replies(shrunk)).toEqual(['1 NOT_ENOUGH_REPLICAS_AFTER_APPEND maybe-written']);
-    expect(state.watermark).toBe(0);
+    expect(state.highWatermark).toBe(0);
     expect(replies(produce(state))).toEqual(['1 NOT_ENOUGH_REPLICAS not-written']);
   });
 

@@ -93,7 +93,12 @@ describe('ReplicaLog.truncate', () => {
         return send({ opened: [{ ...opened, result: { kind: 'diverging', value } }] });
       }
       const begin = offset(0);
-      const value = { epochStart: begin, from: begin, highWatermark: begin, logStart: offset(0) };
+      const value = {
+        epochStart: begin,
+        from: begin,
+        highWatermark: begin,
+        logStart: offset(0),
+      };
       send({ opened: [{ ...opened, result: { kind: 'start', value } }] });
       const bytes = Buffer.concat(
         [0, 10].map((baseOffset) => batch({ baseOffset, count: 10, epoch })),
@@ -143,7 +148,7 @@ describe('ReplicaLog.reset', () => {
     world.stores.flushMs = 1_000;
     follow(2);
     await world.settle(500);
-    expect(driver.state.log.start).toBe(10);
+    expect(driver.state.log.logStartOffset).toBe(10);
     await world.crash();
     const again = world.log();
     expect([again.highWatermark, again.logEndOffset]).toEqual([1, 3]);

@@ -18,11 +18,11 @@ const identity = { stream: 1, leaderEpoch: leaderEpoch(12), brokerEpoch: brokerE
 
 /** Creates `count` fake replicas with the given behaviour. */
 function replicas(behavior: Partial<Replica>): Replica[] {
-  const log = { startOffset: offset(0), endOffset: end, history: [] };
+  const log = { logStartOffset: offset(0), logEndOffset: end, epochs: [] };
   const alike = {
     highWatermark: end,
     log,
-    state: { log: { start: offset(0) }, role: { kind: 'leader' } },
+    state: { log: { logStartOffset: offset(0) }, role: { kind: 'leader' } },
   };
   return Array.from({ length: count }, (_, partition) => {
     const place = { topicId: topicId(uuid(1)), partition: partitionNumber(partition) };
@@ -45,8 +45,8 @@ describe('ReplicationStreams at scale', { tags: 'slow' }, () => {
           kind: 'start',
           from: end,
           epochStart: end,
-          watermark: end,
-          logStart: offset(0),
+          highWatermark: end,
+          logStartOffset: offset(0),
         } as const;
         leading.respondToOpen(this as Replica, {
           kind: 'open-response',
@@ -61,7 +61,7 @@ describe('ReplicationStreams at scale', { tags: 'slow' }, () => {
         if (kind === 'stream-closed') received.losses++;
         if (kind !== 'open-responded') return;
         received.responses++;
-        const ends = { logEnd: end, storedEnd: end, logStart: end };
+        const ends = { logEndOffset: end, storedEnd: end, logStartOffset: end };
         following.report(this as Replica, { kind: 'report', leader, ...identity, ...ends });
       },
       appendReplicated: () => ++received.watermarks > 0,
@@ -75,7 +75,7 @@ describe('ReplicationStreams at scale', { tags: 'slow' }, () => {
       });
     const leading = streamsOf(nodes[0], led);
     const following = streamsOf(nodes[1], followed);
-    const log = { lastEpoch: leaderEpoch(12), logEnd: end };
+    const log = { lastEpoch: leaderEpoch(12), logEndOffset: end };
     for (const replica of followed)
       following.open(replica, {
         kind: 'open-stream',

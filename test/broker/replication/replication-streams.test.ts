@@ -46,7 +46,7 @@ describe('ReplicationStreams', () => {
         brokerEpoch: brokerEpoch(1),
         stream: ++stream,
         lastEpoch: undefined,
-        logEnd: offset(0),
+        logEndOffset: offset(0),
         partitionEpoch: partitionEpoch(1),
       });
     const replica: Pick<Replica, 'topicId' | 'partition' | 'step'> = {

@@ -101,7 +101,7 @@ export class CommittedRecordsChecker implements ReplicaChecker {
 
   #compare(replica: ReadReplica, from: number, to: number): void {
     for (let at = from; at < to;) {
-      const read = replica.driver.log.read(offset(at), { maxBytes: 1_000_000, below: offset(to) });
+      const read = replica.driver.log.read(offset(at), { maxBytes: 1_000_000, upTo: offset(to) });
       if (read instanceof Promise) {
         const start = at;
         read.then(

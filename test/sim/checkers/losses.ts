@@ -85,7 +85,7 @@ export class LossTracker implements ReplicaChecker {
   ): void {
     const { epoch, epochStart } = role;
     // After a restart a history may name an epoch without records.
-    const own = log.history.filter((entry) => entry.startOffset < epochStart);
+    const own = log.epochs.filter((entry) => entry.startOffset < epochStart);
     const history = [...own, { epoch, startOffset: epochStart }];
     const from = divergenceOffset(lineage.history, history);
     const isLate = epoch < (lineage.history.at(-1)?.epoch ?? 0);
@@ -96,7 +96,7 @@ export class LossTracker implements ReplicaChecker {
     lineage.epochs.set(epoch, { follows: last?.epoch, lostFrom: isLost ? from : Infinity });
     if (isLate) return;
     lineage.history = [
-      ...lineage.history.filter((entry) => entry.startOffset < log.start),
+      ...lineage.history.filter((entry) => entry.startOffset < log.logStartOffset),
       ...history,
     ];
     // If the elected replica fails before persisting its epoch, the loss happens at the next
@@ -104,7 +104,7 @@ export class LossTracker implements ReplicaChecker {
     if (!this.isImpending(partitionKey, metadata?.uncleanEpoch)) return;
     for (const [earlier, led] of lineage.epochs)
       if (earlier < epoch) led.lostFrom = Math.min(led.lostFrom, from);
-    for (const listener of this.#listeners) listener(partitionKey, from, log.start);
+    for (const listener of this.#listeners) listener(partitionKey, from, log.logStartOffset);
   }
 }
 

@@ -211,7 +211,7 @@ describe('simulation check for data loss', () => {
     state.role = { ...role, epoch: leaderEpoch(epoch), epochStart: offset(end) };
     state.metadata = { ...metadata, uncleanEpoch: epoch > 1 ? leaderEpoch(2) : undefined };
     state.verifiedEpoch = leaderEpoch(epoch);
-    state.log.history = [{ epoch: leaderEpoch(1), startOffset: offset(0) }];
+    state.log.epochs = [{ epoch: leaderEpoch(1), startOffset: offset(0) }];
     return change(seen(1, { driver: { ...seen(1).driver, state }, end, logStart }));
   };
   /** Offset 9 is acknowledged and lost, then offset 5 is acknowledged. */

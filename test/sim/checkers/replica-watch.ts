@@ -91,20 +91,20 @@ export class ReplicaWatch implements Checker {
       return;
     }
     const isSame =
-      seen.watermark === state.watermark &&
-      seen.stored === state.log.stored &&
-      seen.end === state.log.end &&
-      seen.logStart === driver.log.startOffset &&
+      seen.watermark === state.highWatermark &&
+      seen.stored === state.log.storedEnd &&
+      seen.end === state.log.logEndOffset &&
+      seen.logStart === driver.log.logStartOffset &&
       seen.verifiedEpoch === state.verifiedEpoch &&
       seen.role === state.role;
     if (isSame) return;
     const { role, watermark, stored, end, logStart } = seen;
     const before = { role, watermark, stored, end, logStart };
     seen.role = state.role;
-    seen.watermark = state.watermark;
-    seen.stored = state.log.stored;
-    seen.end = state.log.end;
-    seen.logStart = driver.log.startOffset;
+    seen.watermark = state.highWatermark;
+    seen.stored = state.log.storedEnd;
+    seen.end = state.log.logEndOffset;
+    seen.logStart = driver.log.logStartOffset;
     seen.verifiedEpoch = state.verifiedEpoch;
     for (const checker of this.#checkers)
       checker.changed({ replica: seen, before, earlier: undefined });
@@ -120,10 +120,10 @@ export class ReplicaWatch implements Checker {
       disk: disks,
       driver,
       role: state.role,
-      watermark: state.watermark,
-      stored: state.log.stored,
-      end: state.log.end,
-      logStart: driver.log.startOffset,
+      watermark: state.highWatermark,
+      stored: state.log.storedEnd,
+      end: state.log.logEndOffset,
+      logStart: driver.log.logStartOffset,
       verifiedEpoch: state.verifiedEpoch,
     };
     const key = `${replica.partitionKey}@${id}`;

@@ -121,11 +121,11 @@ export class CandidateChecker implements ReplicaChecker {
       if (committed.unconfirmed?.includes(member) === true) continue;
       const candidate = this.#replicas.latest(partitionKey, member);
       if (candidate === undefined) continue;
-      const { stored } = candidate.driver.state.log;
-      if (stored >= watermark || !this.#replicas.isRegistered(candidate)) continue;
+      const { storedEnd } = candidate.driver.state.log;
+      if (storedEnd >= watermark || !this.#replicas.isRegistered(candidate)) continue;
       throw new Violation(
         'candidates',
-        `node ${member} may be elected for ${partitionKey} with ${stored} of ${watermark} committed records`,
+        `node ${member} may be elected for ${partitionKey} with ${storedEnd} of ${watermark} committed records`,
       );
     }
   }
@@ -173,7 +173,7 @@ export class WatermarkChecker implements ReplicaChecker {
     if (this.#losses.lostFrom(partitionKey, role.epoch) < Infinity) return;
     for (const member of maximalIsr(replica)) {
       const other = this.#watch.latest(partitionKey, member);
-      if (other === undefined || other.driver.state.log.stored >= watermark) continue;
+      if (other === undefined || other.driver.state.log.storedEnd >= watermark) continue;
       const wasMoved = this.#wasMovedAfter(partitionKey, member, role.committed.partitionEpoch);
       const counted = role.followers.get(member)?.brokerEpoch ?? Infinity;
       const known = driver.state.metadata?.replicas.find(({ nodeId }) => nodeId === member);
@@ -181,10 +181,10 @@ export class WatermarkChecker implements ReplicaChecker {
         counted < other.driver.state.brokerEpoch && known?.brokerEpoch === counted;
       if ((wasMoved || isRestartUnnoticed) && this.#hadStored(partitionKey, member) >= watermark)
         continue;
-      const { stored } = other.driver.state.log;
+      const { storedEnd } = other.driver.state.log;
       throw new Violation(
         'watermark',
-        `${where}: ${watermark}, but node ${member} stored ${stored}`,
+        `${where}: ${watermark}, but node ${member} stored ${storedEnd}`,
       );
     }
   }
@@ -243,11 +243,11 @@ function mayGoBack(
 ): boolean {
   const { metadata, log } = driver.state;
   // Use the core's start offset, because storage may apply a reset some events later.
-  const staysEmpty = before.logStart === before.end && log.start === end;
+  const staysEmpty = before.logStart === before.end && log.logStartOffset === end;
   const isRecopying =
     driver.log.hasTransactions === true &&
     metadata?.settings.isCompacted === true &&
-    end === log.start;
+    end === log.logStartOffset;
   return (
     (role.kind === 'follower' && (staysEmpty || isRecopying)) || isFromBeforeLoss(driver.state)
   );

@@ -49,17 +49,17 @@ export class TieringChecker implements Checker {
   check(): void {
     for (const node of this.#cluster.nodes) {
       for (const replica of node.replicas) {
-        const { remote, startOffset } = replica.log;
-        if (remote === undefined || startOffset === 0) continue;
+        const { remote, logStartOffset } = replica.log;
+        if (remote === undefined || logStartOffset === 0) continue;
         const partitionKey = `${replica.topicId}/${replica.partition}`;
         const listing = this.#listings.get(partitionKey);
         // A node may go on uploading a deleted topic until it hears of it, which is not tracked.
         if (this.#isDeleted(replica.topicId, listing)) continue;
         const end = listing?.manifest.endOffset ?? 0;
-        if (startOffset > end)
+        if (logStartOffset > end)
           throw new Violation(
             'rule local-or-in-manifest',
-            `node ${node.id} deleted ${partitionKey} up to ${startOffset}, but only ${end} records are uploaded`,
+            `node ${node.id} deleted ${partitionKey} up to ${logStartOffset}, but only ${end} records are uploaded`,
           );
       }
     }

@@ -58,7 +58,7 @@ export class TransactionHistory {
 
   /** Extends the model to the replica's high watermark. */
   advance(replica: PartitionDriver): void {
-    this.#deletedBelow = Math.max(this.#deletedBelow, replica.log.startOffset);
+    this.#deletedBelow = Math.max(this.#deletedBelow, replica.log.logStartOffset);
     while (this.#end < replica.highWatermark) {
       const batch = this.#appended.get(`${replica.epochAt(offset(this.#end))}@${this.#end}`);
       if (batch === undefined)

@@ -149,7 +149,7 @@ function checkStableOffset(replica: PartitionDriver, tracked: TrackedReplica): v
   tracked.highWatermark = highWatermark;
   tracked.lastStableOffset = actual;
   const expected = history.lastStableOffset(highWatermark);
-  const max = history.isCompacted || log.startOffset > 0 ? history.lastStableOffset() : expected;
+  const max = history.isCompacted || log.logStartOffset > 0 ? history.lastStableOffset() : expected;
   if (actual < expected || actual > max)
     throw new Violation(
       'rule stable-offset-matches-log',
@@ -161,10 +161,10 @@ async function checkCommittedRead(
   { log, lastStableOffset: below }: PartitionDriver,
   history: TransactionHistory,
 ): Promise<string | undefined> {
-  let next: number = log.startOffset;
-  for (let from = log.startOffset; from < below;) {
+  let next: number = log.logStartOffset;
+  for (let from = log.logStartOffset; from < below;) {
     const read = hideTransactions(
-      await log.borrow(from, { maxBytes: 4_000, below, isCommitted: true }),
+      await log.borrow(from, { maxBytes: 4_000, upTo: below, isCommitted: true }),
     );
     if (read.bytes === 0) return `nothing can be read at ${history.name}@${from}`;
     for (const { offset, value } of read.buffers

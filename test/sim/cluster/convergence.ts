@@ -138,9 +138,9 @@ function areReplicasCaughtUp(cluster: SimCluster): boolean {
       return replicas.every(
         (replica) =>
           leader !== undefined &&
-          replica?.log.end === leader.log.end &&
-          replica.log.stored === leader.log.end &&
-          replica.watermark === leader.log.end,
+          replica?.log.logEndOffset === leader.log.logEndOffset &&
+          replica.log.storedEnd === leader.log.logEndOffset &&
+          replica.highWatermark === leader.log.logEndOffset,
       );
     });
 }

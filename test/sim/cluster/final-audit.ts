@@ -57,7 +57,8 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
       if (driver === undefined) throw new Violation('audit', `node ${node} has no ${partitionKey}`);
       // The replica's state reflects a deletion only once it is durable, which takes time on a slow
       // disk.
-      const isStartApplied = (): boolean => driver.state.log.start === driver.log.startOffset;
+      const isStartApplied = (): boolean =>
+        driver.state.log.logStartOffset === driver.log.logStartOffset;
       await cluster.world.time.runUntil(isStartApplied, readMs);
       const derived = new DerivedStateChecker();
       const found = await cluster.world.time.complete(
@@ -78,7 +79,7 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
         derived.expectSame(
           `node ${node} ${partitionKey}`,
           derivedState(driver),
-          driver.log.startOffset,
+          driver.log.logStartOffset,
         );
     }
     if (cluster.hasHalted(state)) {
@@ -130,7 +131,7 @@ function expectEqual(partitionKey: string, logs: readonly ReadLog[]): void {
 }
 
 function derivedState({ log, state }: PartitionDriver): DerivedState {
-  return { history: state.log.history, checkSequence: (header) => log.checkSequence(header) };
+  return { history: state.log.epochs, checkSequence: (header) => log.checkSequence(header) };
 }
 
 async function readRecords(
@@ -141,7 +142,7 @@ async function readRecords(
   const found: KeyedRecord[] = [];
   if (driver.log.remote !== undefined) await driver.log.remote.refresh();
   for (let at = driver.logStartOffset; at < below;) {
-    const batches = await driver.log.read(at, { maxBytes: 4_000_000, below });
+    const batches = await driver.log.read(at, { maxBytes: 4_000_000, upTo: below });
     const before = at;
     for (const bytes of batches) at = decodeBatches(bytes, found, derived);
     if (at === before) throw new Violation('audit', `nothing can be read at ${at}`);
@@ -158,7 +159,7 @@ async function readIntactRecords(
   node: number,
   driver: PartitionDriver,
 ): Promise<readonly KeyedRecord[]> {
-  const below = offset(Math.min(driver.log.endOffset, driver.log.intactEnd));
+  const below = offset(Math.min(driver.log.logEndOffset, driver.log.intactEnd));
   const derived = new DerivedStateChecker();
   const disk = cluster.node(node)?.disk;
   const stored = disk
@@ -168,7 +169,7 @@ async function readIntactRecords(
   const isOnlyFirstBlock =
     intact[0]?.header.baseOffset === 0 &&
     intact.reduce((sum, { bytes }) => sum + bytes.length, 0) <= diskBlockBytes;
-  if (below === driver.log.endOffset || !isOnlyFirstBlock)
+  if (below === driver.log.logEndOffset || !isOnlyFirstBlock)
     return readRecords(driver, below, derived);
   const found: KeyedRecord[] = [];
   for (const { bytes } of intact) decodeBatches(bytes, found, derived);

@@ -132,8 +132,13 @@ function dumpState(cluster: SimCluster): string[] {
   for (const node of cluster.nodes) {
     lines.push(`n${node.id} ${node.state} ${node.running?.broker?.readiness().join('; ')}`);
     for (const { topicId, partition, state } of node.running?.broker?.replicas() ?? []) {
-      const { role, log, watermark, verifiedEpoch, metadata } = state;
-      const details = { role: role.kind, epoch: metadata?.leaderEpoch, verifiedEpoch, watermark };
+      const { role, log, highWatermark, verifiedEpoch, metadata } = state;
+      const details = {
+        role: role.kind,
+        epoch: metadata?.leaderEpoch,
+        verifiedEpoch,
+        watermark: highWatermark,
+      };
       lines.push(`  ${topicId}/${partition} ${JSON.stringify({ ...details, log })}`);
     }
   }

@@ -178,7 +178,7 @@ async function readCommitted({
 }: PartitionDriver): Promise<KeyValue[]> {
   const records: KeyValue[] = [];
   for (let at = logStartOffset; at < below;) {
-    const read = await log.borrow(at, { maxBytes: 1_000_000, below, isCommitted: true });
+    const read = await log.borrow(at, { maxBytes: 1_000_000, upTo: below, isCommitted: true });
     for (const bytes of read.buffers)
       for (const header of batchHeaders(bytes)) {
         if (isControl(header) || read.aborted?.find(header) !== undefined) continue;

@@ -156,7 +156,7 @@ class DamageRun {
     await time.advance(30_000);
     for (const node of brokers) {
       const log = replica(node, 'plain')?.log;
-      const read = async (from: number) => log?.borrow(offset(from), { maxBytes: 1, below });
+      const read = async (from: number) => log?.borrow(offset(from), { maxBytes: 1, upTo: below });
       const reported = node.running?.broker?.replicaManager?.batchRepairs.unrepaired() ?? [];
       const found = reported.map(({ from, to, obstacle }) => `${obstacle} ${from}-${to}`).join();
       const isRefused = await run(
@@ -168,11 +168,11 @@ class DamageRun {
       if (
         found !== `lost ${baseOffset}-${lastOffset + 1}` ||
         !isRefused ||
-        log?.endOffset !== below
+        log?.logEndOffset !== below
       )
         throw new Violation(
           'loss-reported',
-          `node ${node.id} lost offset ${baseOffset}, but reports "${found}" and ends at ${log?.endOffset}`,
+          `node ${node.id} lost offset ${baseOffset}, but reports "${found}" and ends at ${log?.logEndOffset}`,
         );
       await run(read(lastOffset + 1));
     }

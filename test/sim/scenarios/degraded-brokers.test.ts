@@ -70,7 +70,7 @@ describe('a broker with a slow disk', { tags: 'slow' }, () => {
   it('is not ready after a restart until it has stored the records that it missed', async () => {
     const s = await start(dedicated, { 'degrade-after-ms': '1000' });
     const node = s.node(3);
-    const storedEnds = () => [...node.replicas].map(({ state }) => state.log.stored);
+    const storedEnds = () => [...node.replicas].map(({ state }) => state.log.storedEnd);
     const isReady = () => node.running?.broker?.readiness().length === 0;
     node.kill();
     await s.writeMs();

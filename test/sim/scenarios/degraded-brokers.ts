@@ -118,7 +118,7 @@ export async function expectFullFollowerDeletes(before: bigint): Promise<void> {
   await s.run(s.client.admin.deleteRecords({ topic: 't', partition: 2, before }));
   await s.time.advance(11_000);
   const replica = [...s.node(3).replicas].find(({ partition }) => partition === 2);
-  strictEqual(replica?.log.startOffset, Number(before));
+  strictEqual(replica?.log.logStartOffset, Number(before));
 }
 
 export async function expectNeededReplicaJoins(): Promise<void> {

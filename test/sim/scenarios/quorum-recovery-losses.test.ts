@@ -48,7 +48,7 @@ describe('quorum recovery that loses replica state changes', { tags: 'slow' }, (
       if (partition === undefined) throw new Error('the topic is missing');
       const { topic, state } = partition;
       return {
-        ends: replicas.map((id) => cluster.replica(id, topic.topicId, 0)?.log.endOffset),
+        ends: replicas.map((id) => cluster.replica(id, topic.topicId, 0)?.log.logEndOffset),
         inSync: state.isr.length,
         isUnclean: state.uncleanEpoch !== undefined,
       };

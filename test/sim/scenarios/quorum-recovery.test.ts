@@ -152,7 +152,7 @@ describe('recovery from a controller with a stale ISR', { tags: 'slow' }, () => 
         for (const broker of brokers) broker.start();
       },
       ends: () =>
-        brokers.map(({ id }) => cluster.replica(id, placed.topic.topicId, 0)?.log.endOffset),
+        brokers.map(({ id }) => cluster.replica(id, placed.topic.topicId, 0)?.log.logEndOffset),
     };
   }
 

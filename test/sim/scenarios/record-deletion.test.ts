@@ -37,7 +37,7 @@ describe('a slow follower catching up during constant deletions', { tags: 'slow'
   it.each([1, 3])('joins the ISR while %i clients write and delete', async (users) => {
     const { time, isr, slower, workload, deleted } = await rejoining(users, 30);
     await time.runUntil(() => isr()?.length === 3, 8_000);
-    expect([...slower.replicas][0]?.log.startOffset).toBeGreaterThanOrEqual(deleted());
+    expect([...slower.replicas][0]?.log.logStartOffset).toBeGreaterThanOrEqual(deleted());
     await time.complete(workload, 5_000);
   });
 
@@ -101,10 +101,10 @@ describe('an expired segment that cannot be removed', { tags: 'slow' }, () => {
       await time.complete(client.producer().send({ topic: 't', value: 'v' }), 5_000);
       const [driver] = node.replicas;
       const fault = node.disk.faults.add(onOperation('remove'), failWith('ENOSPC'));
-      await time.runUntil(() => driver?.log.startOffset === 1, 400_000);
+      await time.runUntil(() => driver?.log.logStartOffset === 1, 400_000);
       await time.advance(faultMs);
       fault.remove();
-      await time.runUntil(() => driver?.state.log.start === 1, 400_000);
+      await time.runUntil(() => driver?.state.log.logStartOffset === 1, 400_000);
       node.kill();
       const names = node.disk.mount(time.clock).list(`/data/logs/${driver?.topicId}-0`);
       expect(await time.complete(names, 1_000)).not.toContain('00000000000000000000.log');
@@ -144,9 +144,9 @@ describe('a deleteRecords request whose response is lost', { tags: 'slow' }, () 
     cluster.rpc.hold('host-2', 'c');
     const failure = rejection(client.admin.deleteRecords({ topic: 't', partition: 0, before: 1n }));
     await world.time.advance(11_000);
-    expect([...(cluster.brokers[0]?.replicas ?? [])].map(({ log }) => log.startOffset)).toContain(
-      1,
-    );
+    expect(
+      [...(cluster.brokers[0]?.replicas ?? [])].map(({ log }) => log.logStartOffset),
+    ).toContain(1);
     await run(other.admin.deleteTopic('t'));
     cluster.rpc.release('host-2', 'c');
     expect(await run(failure)).toMatchObject({ code: 'UNKNOWN_TOPIC', outcome: 'maybe-written' });

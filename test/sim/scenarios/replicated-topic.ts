@@ -96,6 +96,6 @@ export async function moveAwayAndBack() {
   leader.start();
   await time.advance(5_000);
   const topicId = cluster.partitions()[0]?.topic.topicId ?? '';
-  const ends = [leader, late].map(({ id }) => cluster.replica(id, topicId, 0)?.log.endOffset);
+  const ends = [leader, late].map(({ id }) => cluster.replica(id, topicId, 0)?.log.logEndOffset);
   return { ends, isWhole: cluster.isFullyReplicated };
 }

@@ -105,18 +105,18 @@ describe("the simulator's safety checks", { tags: 'slow' }, () => {
     damageLogTails(damaged.disk, 'missing segment');
     follower.loseDisk(damaged);
     await time.advance(500);
-    const writtenMeanwhile = [...leader.replicas][0]?.log.endOffset ?? Infinity;
+    const writtenMeanwhile = [...leader.replicas][0]?.log.logEndOffset ?? Infinity;
 
     // The leader's request to extend the ISR is late, so the replica stays marked as damaged.
     world.network.setDelay(leader.id, controller.id, { latencyMs: 300, jitterMs: 0 });
     follower.start();
-    await time.runUntil(() => (replica()?.state.log.stored ?? 0) >= writtenMeanwhile, 10_000);
+    await time.runUntil(() => (replica()?.state.log.storedEnd ?? 0) >= writtenMeanwhile, 10_000);
     expect(replica()?.log.isDamaged).toBe(true);
     expect(state()?.isr).toEqual([leader.id]);
     follower.kill();
     follower.start();
     await time.runUntil(() => replica() !== undefined, 10_000);
-    expect(replica()?.log.endOffset).toBeGreaterThanOrEqual(writtenMeanwhile);
+    expect(replica()?.log.logEndOffset).toBeGreaterThanOrEqual(writtenMeanwhile);
 
     world.network.healAll();
     await converge(cluster, clients, () => false);

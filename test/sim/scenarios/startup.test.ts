@@ -131,7 +131,7 @@ describe('a restarted follower with a slow disk under constant writes', { tags: 
       sizes.add(isr()?.length);
     }
     expect([...sizes]).toEqual([2]);
-    expect([...slower.replicas][0]?.log.endOffset).toBeGreaterThan(0);
+    expect([...slower.replicas][0]?.log.logEndOffset).toBeGreaterThan(0);
   });
 });
 

@@ -24,7 +24,7 @@ describe('replicating a compacted log again after possible data loss', { tags: '
       await run(producer.send({ topic: 't', key: `${key}`, value: 'v' }));
     const state = () => cluster.partitions()[0]?.state;
     const ends = () =>
-      [first, second].flatMap((node) => [...node.replicas].map(({ log }) => log.endOffset));
+      [first, second].flatMap((node) => [...node.replicas].map(({ log }) => log.logEndOffset));
     const until = async (condition: () => boolean): Promise<void> => {
       for (let ms = 0; ms < 10_000 && !condition(); ms++) await time.advance(1);
       expect(condition()).toBe(true);
@@ -120,7 +120,9 @@ describe('a broker that lost its page cache', { tags: 'slow' }, () => {
     const leader = nodeOf(leaderId);
     const other = nodeOf(replicas.find((id) => id !== leader.id));
     const ends = () =>
-      [leader, other].map(({ id }) => cluster.replica(id, placed.topic.topicId, 0)?.log.endOffset);
+      [leader, other].map(
+        ({ id }) => cluster.replica(id, placed.topic.topicId, 0)?.log.logEndOffset,
+      );
     return { world, cluster, controller: nodeOf(1), leader, other, ends };
   }
 
@@ -235,7 +237,7 @@ describe('an ISR expansion committed together with the fencing of the leader', {
 
     follower.slowDown(20);
     network.healAll();
-    await time.runUntil(() => [...follower.replicas][0]?.state.log.end === 1, 30_000);
+    await time.runUntil(() => [...follower.replicas][0]?.state.log.logEndOffset === 1, 30_000);
     // The proposal and the fence both wait behind this change.
     controller.slowDown(300);
     const busy = client.admin.alterTopic('t', { 'retention.ms': -1 });

@@ -119,7 +119,7 @@ async function kafkaOffset({ cluster, run }: Scenario, timestamp: number, node =
 async function knowsFirstBatch({ replica, run }: Scenario, node: number): Promise<boolean> {
   const log = replica(node)?.log;
   const batches = await run(
-    Promise.resolve(log?.read(offset(0), { maxBytes: 1, below: offset(1) }) ?? []),
+    Promise.resolve(log?.read(offset(0), { maxBytes: 1, upTo: offset(1) }) ?? []),
   );
   return [...batchHeaders(Buffer.concat(batches))].some(
     (header) => log?.checkSequence(header)?.kind === 'duplicate',

@@ -38,7 +38,7 @@ describe('unclean.recovery=longest', () => {
     leader.start();
     other.start();
     await time.advance(20_000);
-    const ends = cluster.brokers.map(({ id }) => cluster.replica(id, topicId, 0)?.log.endOffset);
+    const ends = cluster.brokers.map(({ id }) => cluster.replica(id, topicId, 0)?.log.logEndOffset);
     expect(ends).toEqual([records, records]);
   });
 });

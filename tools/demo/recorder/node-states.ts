@@ -81,9 +81,9 @@ export class NodeStates {
   }
 
   #addReplica(states: NodeState[], replica: PartitionDriver): void {
-    const { isrSize, logEndOffset: logEnd, storedOffset: storedEnd, highWatermark } = replica;
-    const [leadingEpoch, { history }] = [replica.leadership?.epoch ?? null, replica.log];
-    const values = [leadingEpoch, isrSize, logEnd, storedEnd, highWatermark, history];
+    const { isrSize, logEndOffset: logEnd, storedEnd, highWatermark } = replica;
+    const [leadingEpoch, { epochs }] = [replica.leadership?.epoch ?? null, replica.log];
+    const values = [leadingEpoch, isrSize, logEnd, storedEnd, highWatermark, epochs];
     if (this.#replicas.get(replica)?.every((value, at) => value === values[at])) return;
     const topic = this.#image?.topics.get(replica.topicId);
     if (topic === undefined || topic.isInternal) return;
@@ -97,7 +97,7 @@ export class NodeStates {
       logEnd,
       storedEnd,
       watermark: highWatermark,
-      epochs: history.map(({ epoch, startOffset }) => [epoch, startOffset]),
+      epochs: epochs.map(({ epoch, startOffset }) => [epoch, startOffset]),
     });
   }
 }

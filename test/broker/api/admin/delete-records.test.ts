@@ -55,7 +55,7 @@ describe('deleteRecords', () => {
     const failure = await world.run(rejection(reply));
     expect(failure).toMatchObject({ code: 'ACK_TIMEOUT', outcome: 'maybe-written' });
     expect(failure).toMatchObject({ details: { missing: '3' } });
-    expect(driver.log.startOffset).toBe(1);
+    expect(driver.log.logStartOffset).toBe(1);
   });
 
   it('does not report the start offset of a later deletion until followers have applied it', async () => {
@@ -109,7 +109,7 @@ describe('deleteRecords', () => {
     const before = topicId('ffffffff-0000-4000-8000-000000000001');
     const { world, driver, reply } = await startDeletion(before);
     expect(await world.run(rejection(reply))).toMatchObject({ code: 'UNKNOWN_TOPIC' });
-    expect(driver.log.startOffset).toBe(0);
+    expect(driver.log.logStartOffset).toBe(0);
   });
 
   it('fails with UNKNOWN_TOPIC, not NOT_LEADER, for an unknown topic', async () => {

@@ -36,7 +36,7 @@ describe('leadership check for linearizable reads', () => {
   let notifyChange: () => void;
   let cancel: () => void;
   const leader = { kind: 'leader', epoch: leaderEpoch(4), epochStart: offset(10) };
-  let replica: { role: object; watermark: number };
+  let replica: { role: object; highWatermark: number };
   let outcome: string | undefined;
 
   beforeEach(() => {
@@ -50,7 +50,7 @@ describe('leadership check for linearizable reads', () => {
       clock: time.clockFor('leader'),
       controller: { committedRevision: () => new Promise((resolve) => roundTrips.push(resolve)) },
     });
-    replica = { role: leader, watermark: 10 };
+    replica = { role: leader, highWatermark: 10 };
     outcome = undefined;
   });
 
@@ -137,18 +137,18 @@ describe('leadership check for linearizable reads', () => {
   });
 
   it('waits until the high watermark of a new leader reaches the start of its epoch', async () => {
-    replica.watermark = 9;
+    replica.highWatermark = 9;
     await requestProof();
     await committed(source.image.revision);
     expect(outcome).toBeUndefined();
-    replica.watermark = 10;
+    replica.highWatermark = 10;
     notifyChange();
     await time.advance(1);
     expect(outcome).toBe('led');
   });
 
   it('fails with NOT_LEADER when a new leader is deposed while waiting for its high watermark', async () => {
-    replica.watermark = 9;
+    replica.highWatermark = 9;
     await requestProof();
     await committed(source.image.revision);
     replica.role = { kind: 'follower', epoch: leaderEpoch(5) };
@@ -158,7 +158,7 @@ describe('leadership check for linearizable reads', () => {
   });
 
   it('fails with NOT_CAUGHT_UP when the high watermark does not advance in time', async () => {
-    replica.watermark = 9;
+    replica.highWatermark = 9;
     await requestProof();
     await committed(source.image.revision);
     await time.advance(6_000);
@@ -166,7 +166,7 @@ describe('leadership check for linearizable reads', () => {
   });
 
   it('leaves no timer behind when cancelled while waiting for the high watermark', async () => {
-    replica.watermark = 9;
+    replica.highWatermark = 9;
     await requestProof();
     await committed(source.image.revision);
     cancel();

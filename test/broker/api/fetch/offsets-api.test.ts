@@ -47,7 +47,7 @@ describe('ListOffsets by timestamp', () => {
     expect(await lookUp()).toMatchObject({ failure: { code: 'OFFSET_NOT_AVAILABLE' } });
 
     const follower3 = { follower: nodeId(3), brokerEpoch: brokerEpoch(3), stream: 1 };
-    const end = { leaderEpoch: next.leaderEpoch, logEnd: offset(1) };
+    const end = { leaderEpoch: next.leaderEpoch, logEndOffset: offset(1) };
     driver.step({
       kind: 'follower-opened',
       ...follower3,
@@ -60,7 +60,7 @@ describe('ListOffsets by timestamp', () => {
       ...follower3,
       ...end,
       storedEnd: offset(1),
-      logStart: offset(0),
+      logStartOffset: offset(0),
     });
     expect(await lookUp()).toMatchObject({ position: { offset: 0 }, timestamp: 1 });
   });

@@ -164,7 +164,12 @@ describe('PartitionReader after a truncation', () => {
       send({ opened: [{ ...opened, result: { kind: 'start', value: start } }] });
       const added = [0, 1, 2].slice(logEnd);
       const bytes = Buffer.concat(added.map((baseOffset) => batch({ baseOffset, epoch })));
-      const sent = { ...opened, baseOffset: logEnd, highWatermark: offset(3), bytes: bytes.length };
+      const sent = {
+        ...opened,
+        baseOffset: logEnd,
+        highWatermark: offset(3),
+        bytes: bytes.length,
+      };
       send({ batches: [sent] }, bytes);
     });
     const { world, driver } = await startReplica(2, endpoint, { tailCacheBytes: 0 });
@@ -220,7 +225,12 @@ describe('PartitionReader waiting on a follower', () => {
       send({ opened: [{ ...opened, result: { kind: 'start', value: start } }] });
       if (logEnd > 0) return;
       const bytes = batch({ baseOffset: 0, epoch });
-      const sent = { ...opened, baseOffset: logEnd, highWatermark: offset(1), bytes: bytes.length };
+      const sent = {
+        ...opened,
+        baseOffset: logEnd,
+        highWatermark: offset(1),
+        bytes: bytes.length,
+      };
       send({ batches: [sent] }, bytes);
     });
     const follower = await startReplica(2, endpoint);

@@ -78,7 +78,7 @@ describe('produce requests awaiting acknowledgement', () => {
       const before = liveHeapBytes();
       for (let at = 0; at < 6; at++) senders[method](dial(`c${at}`), many);
       await settle();
-      expect(driver.log.endOffset).toBe(300_001);
+      expect(driver.log.logEndOffset).toBe(300_001);
       expect(liveHeapBytes() - before).toBeLessThan(8e6);
     },
   );
@@ -94,7 +94,7 @@ describe('produce requests awaiting acknowledgement', () => {
     const before = liveBufferBytes();
     for (let at = 0; at < 8; at++) openStream(dial(`c${at}`), received).send(padded);
     await settle();
-    expect([driver.log.endOffset, received]).toEqual([2, []]);
+    expect([driver.log.logEndOffset, received]).toEqual([2, []]);
     expect(liveBufferBytes() - before).toBeLessThan(8e6);
   });
 
@@ -122,7 +122,7 @@ describe('produce requests awaiting acknowledgement', () => {
     }
     await settle();
     for (const [at, count] of kept().entries()) expect(count - (before[at] ?? 0)).toBeLessThan(5);
-    expect(driver.log.endOffset).toBe(21);
+    expect(driver.log.logEndOffset).toBe(21);
   });
 
   it('counts cancelled semi-sync AwaitStored requests until they complete', async () => {
@@ -161,11 +161,11 @@ describe('produce requests awaiting acknowledgement', () => {
     const modest = openStream(dial('modest'), received);
     for (let sent = 0; sent < 5; sent++) modest.send(request(times(10, singleRecord)));
     await settle();
-    expect([driver.log.endOffset, received]).toEqual([1 + 3 * each + 50, []]);
+    expect([driver.log.logEndOffset, received]).toEqual([1 + 3 * each + 50, []]);
 
     await commit();
     await settle();
-    expect([driver.log.endOffset, received]).toEqual([1 + 4 * each + 50, times(8, 'written')]);
+    expect([driver.log.logEndOffset, received]).toEqual([1 + 4 * each + 50, times(8, 'written')]);
   });
 
   it('rejects writes on a connection whose closed streams have used up the pending-write limit', async () => {
@@ -192,13 +192,13 @@ describe('produce requests awaiting acknowledgement', () => {
     producer.send(sequenced(1));
     producer.send(sequenced(2));
     await settle();
-    expect([driver.log.endOffset, received]).toEqual([full, ['OVERLOADED']]);
+    expect([driver.log.logEndOffset, received]).toEqual([full, ['OVERLOADED']]);
 
     // Writes with acks=none are still accepted, as are connections within their share.
     expect(await send(greedy, { ...request([singleRecord]), acks: 'none' })).toEqual(['written']);
     openStream(dial('modest')).send(request(times(10, singleRecord)));
     await settle();
-    expect(driver.log.endOffset).toBe(full + 11);
+    expect(driver.log.logEndOffset).toBe(full + 11);
 
     await commit();
     await settle();
@@ -206,7 +206,7 @@ describe('produce requests awaiting acknowledgement', () => {
     producer.send(sequenced(1));
     producer.send(sequenced(2));
     await settle();
-    expect(driver.log.endOffset).toBe(full + 13);
+    expect(driver.log.logEndOffset).toBe(full + 13);
   });
 
   it('pauses a stream with too many unacknowledged bytes, and resumes it after acknowledgement', {
@@ -220,7 +220,7 @@ describe('produce requests awaiting acknowledgement', () => {
       stream.send(request([{ batchBytes: bytes.length }], [bytes]));
       await settle();
     }
-    expect(driver.log.endOffset).toBeLessThan(20);
+    expect(driver.log.logEndOffset).toBeLessThan(20);
     for (let round = 0; round < 3; round++) await settle().then(commit);
     expect(received).toEqual(times(22, 'written'));
   });

@@ -155,7 +155,7 @@ describe('produce buffer retention', () => {
     const channel = await rpc.start();
     /** Sends a request `times` times, and returns the buffers that the log retains as a result. */
     return async (times: number, partitions: PartitionWrite[], batches: Buffer[]) => {
-      const from = driver.log.endOffset;
+      const from = driver.log.logEndOffset;
       for (let requestId = 1; requestId <= times; requestId++) {
         const request = { requestId, acks: 'leader', timeoutMs: 0, partitions, batches } as const;
         const reply = channel.unary(produceService.produce, request, { timeoutMs: 60_000 });
@@ -165,7 +165,7 @@ describe('produce buffer retention', () => {
       }
       const { buffers } = await driver.log.borrow(from, {
         maxBytes: 1e9,
-        below: driver.log.endOffset,
+        upTo: driver.log.logEndOffset,
       });
       expect(buffers.length).toBeGreaterThanOrEqual(times);
       const allocations = [...new Set(buffers.map(({ buffer }) => buffer))];

@@ -62,6 +62,6 @@ describe('ProduceSession during shutdown', () => {
     await rpc.settled(stopped);
     await rpc.time.advance(10);
     expect(received).toEqual(['receipt', 'end']);
-    expect(driver.log.endOffset).toBe(2);
+    expect(driver.log.logEndOffset).toBe(2);
   });
 });

@@ -154,7 +154,7 @@ describe('a group coordinator backed by a real partition log', () => {
       await world.run(coordinator.commit('g', commitRequest('', -1, at)));
     const batches = await driver.log.read(offset(0), {
       maxBytes: 1e6,
-      below: driver.log.endOffset,
+      upTo: driver.log.logEndOffset,
     });
     expect(batches).toHaveLength(20);
     expect(retainedBytes(batches)).toBeLessThanOrEqual(2 * totalLength(batches));

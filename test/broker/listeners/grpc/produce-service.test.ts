@@ -73,6 +73,6 @@ describe('Produce request validation', () => {
     const failure = outcome?.kind === 'failure' ? outcome.value : undefined;
     expect(failure?.code).toBe('INVALID_REQUEST');
     expect(failure?.message).toContain(reason);
-    expect(driver.log.endOffset).toBe(1);
+    expect(driver.log.logEndOffset).toBe(1);
   });
 });

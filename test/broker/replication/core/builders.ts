@@ -67,10 +67,10 @@ export function replica(records = 0, overrides: Partial<PartitionStart> = {}): P
   return createPartition({
     self: nodeId(1),
     brokerEpoch: brokerEpoch(1),
-    logStart: offset(0),
-    logEnd: offset(records),
-    history,
-    watermark: offset(0),
+    logStartOffset: offset(0),
+    logEndOffset: offset(records),
+    epochs: history,
+    highWatermark: offset(0),
     verifiedEpoch: leaderEpoch(0),
     isSuspect: false,
     forfeitedEpoch: undefined,
@@ -114,7 +114,7 @@ export function open(
     stream,
     leaderEpoch: state.metadata?.leaderEpoch ?? leaderEpoch(0),
     lastEpoch: undefined,
-    logEnd: offset(0),
+    logEndOffset: offset(0),
   });
 }
 
@@ -130,9 +130,9 @@ export function report(
     brokerEpoch: brokerEpoch(follower),
     stream,
     leaderEpoch: state.metadata?.leaderEpoch ?? leaderEpoch(0),
-    logEnd: offset(stored),
+    logEndOffset: offset(stored),
     storedEnd: offset(stored),
-    logStart: state.log.start,
+    logStartOffset: state.log.logStartOffset,
   });
 }
 
@@ -162,7 +162,7 @@ export function committed(
 export function stored(state: PartitionState, end: number): Effect[] {
   return applyInput(state, {
     kind: 'stored',
-    end: offset(end),
+    storedEnd: offset(end),
     truncations: state.log.truncations,
   });
 }
@@ -211,7 +211,7 @@ export function effectsOfKind<Kind extends Effect['kind']>(
 
 /** Node 1 follows node 2 in epoch 3 and has `records` records of epoch 1. */
 export function follower(records: number, watermark = 0, uncleanEpoch?: number): PartitionState {
-  const state = replica(records, { watermark: offset(watermark) });
+  const state = replica(records, { highWatermark: offset(watermark) });
   const unclean = uncleanEpoch === undefined ? undefined : leaderEpoch(uncleanEpoch);
   const fields = metadata({
     leader: nodeId(2),
@@ -233,8 +233,13 @@ export function respondToOpen(state: PartitionState, response: OpenResponse) {
 }
 
 export function started(state: PartitionState, epochStart: number, watermark = 0) {
-  const ends = { epochStart: offset(epochStart), watermark: offset(watermark) };
-  return respondToOpen(state, { kind: 'start', from: state.log.end, ...ends, logStart: offset(0) });
+  const ends = { epochStart: offset(epochStart), highWatermark: offset(watermark) };
+  return respondToOpen(state, {
+    kind: 'start',
+    from: state.log.logEndOffset,
+    ...ends,
+    logStartOffset: offset(0),
+  });
 }
 
 export function diverged(state: PartitionState, epoch: number | undefined, end: number) {
@@ -255,6 +260,6 @@ export function replicated(
     baseOffset: offset(baseOffset),
     endOffset: offset(endOffset),
     epochs: [{ epoch: leaderEpoch(3), startOffset: offset(baseOffset) }],
-    watermark: offset(watermark),
+    highWatermark: offset(watermark),
   });
 }

@@ -16,7 +16,7 @@ const log = (epochs: readonly number[]): EpochView => {
     if (history.at(-1)?.epoch === epoch) continue;
     history.push({ epoch: leaderEpoch(epoch), startOffset: offset(index) });
   }
-  return { history, end: offset(epochs.length) };
+  return { epochs: history, logEndOffset: offset(epochs.length) };
 };
 
 /** Compares and truncates until the logs agree. Returns the remaining log and the round trips. */
@@ -24,7 +24,7 @@ function reconcile(follower: readonly number[], leader: readonly number[]) {
   let left = [...follower];
   for (let rounds = 1; rounds < 20; rounds++) {
     const view = log(left);
-    const response = compareTail(log(leader), lastEpoch(view), view.end);
+    const response = compareTail(log(leader), lastEpoch(view), view.logEndOffset);
     if (response.kind === 'agree') return { left, rounds };
     const to = truncationPoint(view, response.at);
     expect(to).toBeLessThan(left.length);
@@ -72,7 +72,9 @@ describe('log divergence between follower and leader', () => {
       ...Array.from({ length: 11 }, () => 3),
     ]);
     const follower = log([...Array.from({ length: 20 }, () => 1), 4, 4]);
-    expect(truncationPoint(follower, { epoch: leaderEpoch(3), endOffset: leader.end })).toBe(20);
+    expect(
+      truncationPoint(follower, { epoch: leaderEpoch(3), endOffset: leader.logEndOffset }),
+    ).toBe(20);
     expect(truncationPoint(follower, { epoch: leaderEpoch(1), endOffset: offset(5) })).toBe(5);
   });
 

@@ -24,12 +24,12 @@ describe('follower connecting to its leader', () => {
     expect(effectsOfKind(diverged(state, 1, 3), 'truncate')).toMatchObject([
       { to: 3, keepCopy: false },
     ]);
-    expect(state.log).toMatchObject({ end: 3, stored: 3 });
+    expect(state.log).toMatchObject({ logEndOffset: 3, storedEnd: 3 });
     const again = effectsOfKind(
       applyInput(state, { kind: 'truncated', truncations: state.log.truncations }),
       'open-stream',
     );
-    expect(again).toMatchObject([{ logEnd: 3, lastEpoch: 1, stream: 2 }]);
+    expect(again).toMatchObject([{ logEndOffset: 3, lastEpoch: 1, stream: 2 }]);
   });
 
   it('emits a truncation event only if records are removed', () => {
@@ -51,9 +51,9 @@ describe('follower connecting to its leader', () => {
   });
 
   it('resets a log that starts beyond the end of an uncleanly elected leader', () => {
-    const overrides = { logStart: offset(3), watermark: offset(4) };
+    const overrides = { logStartOffset: offset(3), highWatermark: offset(4) };
     const state = replica(5, overrides);
-    state.log.history.splice(0, 1, { epoch: leaderEpoch(1), startOffset: offset(3) });
+    state.log.epochs.splice(0, 1, { epoch: leaderEpoch(1), startOffset: offset(3) });
     const fields = { leader: nodeId(2), leaderEpoch: leaderEpoch(3), uncleanEpoch: leaderEpoch(2) };
     applyInput(state, { kind: 'metadata', metadata: metadata(fields) });
     expect(effectsOfKind(diverged(state, 1, 2), 'truncate')).toMatchObject([
@@ -62,14 +62,14 @@ describe('follower connecting to its leader', () => {
     applyInput(state, { kind: 'truncated', truncations: state.log.truncations });
     expect(effectsOfKind(diverged(state, undefined, 2), 'reset')).toMatchObject([{ to: 2 }]);
     applyInput(state, { kind: 'truncated', truncations: state.log.truncations });
-    expect(state.log).toMatchObject({ start: 2, end: 2 });
+    expect(state.log).toMatchObject({ logStartOffset: 2, logEndOffset: 2 });
     expect(state.role).toMatchObject({ phase: 'opening' });
   });
 
   it('resets its log when the leader has deleted every common epoch', () => {
     const state = follower(5, 2);
     expect(effectsOfKind(diverged(state, undefined, 3), 'reset')).toMatchObject([{ to: 3 }]);
-    expect(state.log).toMatchObject({ start: 3, end: 3 });
+    expect(state.log).toMatchObject({ logStartOffset: 3, logEndOffset: 3 });
     const halted = follower(5, 4);
     expect(effectsOfKind(diverged(halted, undefined, 3), 'halt')).toHaveLength(1);
   });
@@ -85,7 +85,7 @@ describe('follower connecting to its leader', () => {
     applyInput(copy, { kind: 'stream-closed', stream: copy.streams });
     applyInput(copy, { kind: 'leader-reachable', node: nodeId(2) });
     expect(emitted(copy)).toEqual([]);
-    expect(copy.log.start).toBe(9);
+    expect(copy.log.logStartOffset).toBe(9);
   });
 
   it('truncates below the high watermark after an unclean election, keeping a copy', () => {
@@ -93,7 +93,7 @@ describe('follower connecting to its leader', () => {
     expect(effectsOfKind(diverged(state, 1, 3), 'truncate')).toMatchObject([
       { to: 3, keepCopy: true },
     ]);
-    expect(state.watermark).toBe(3);
+    expect(state.highWatermark).toBe(3);
   });
 
   it('reports data loss for a truncation below the high watermark, but not for one at it', () => {
@@ -107,7 +107,7 @@ describe('follower connecting to its leader', () => {
 
   it('empties its log when the leader responds with a reset', () => {
     const state = follower(2);
-    const response = { kind: 'reset', logStart: offset(9) } as const;
+    const response = { kind: 'reset', logStartOffset: offset(9) } as const;
     const stream = state.streams;
     const input = {
       kind: 'open-responded',
@@ -116,17 +116,17 @@ describe('follower connecting to its leader', () => {
       response,
     } as const;
     expect(effectsOfKind(applyInput(state, input), 'reset')).toMatchObject([{ to: 9 }]);
-    expect(state.log).toMatchObject({ start: 9, end: 9, history: [] });
+    expect(state.log).toMatchObject({ logStartOffset: 9, logEndOffset: 9, epochs: [] });
   });
 
   it('counts a reset log as stored only once the reset is durable', () => {
     const state = follower(2);
-    const response = { kind: 'reset', logStart: offset(9) } as const;
+    const response = { kind: 'reset', logStartOffset: offset(9) } as const;
     const stream = state.streams;
     applyInput(state, { kind: 'open-responded', stream, leaderEpoch: leaderEpoch(3), response });
-    expect(state.log.stored).toBe(2);
+    expect(state.log.storedEnd).toBe(2);
     applyInput(state, { kind: 'truncated', truncations: state.log.truncations });
-    expect(state.log.stored).toBe(9);
+    expect(state.log.storedEnd).toBe(9);
   });
 
   it('ignores a response to an earlier stream', () => {
@@ -135,7 +135,7 @@ describe('follower connecting to its leader', () => {
     applyInput(state, { kind: 'leader-reachable', node: nodeId(2) });
     const response = { kind: 'diverged', epoch: undefined, endOffset: offset(0) } as const;
     applyInput(state, { kind: 'open-responded', stream: 1, leaderEpoch: leaderEpoch(3), response });
-    expect(state.log.end).toBe(5);
+    expect(state.log.logEndOffset).toBe(5);
   });
 });
 
@@ -146,7 +146,9 @@ describe('follower replicating', () => {
     replicated(state, 0, 1);
     const flushed = stored(state, 1);
     expect(effectsOfKind(flushed, 'persist-verified-epoch')).toMatchObject([{ epoch: 3 }]);
-    expect(effectsOfKind(flushed, 'report')).toMatchObject([{ logEnd: 1, storedEnd: undefined }]);
+    expect(effectsOfKind(flushed, 'report')).toMatchObject([
+      { logEndOffset: 1, storedEnd: undefined },
+    ]);
     const durable = applyInput(state, { kind: 'verified-epoch-persisted', epoch: leaderEpoch(3) });
     expect(effectsOfKind(durable, 'report')).toMatchObject([{ storedEnd: 1 }]);
   });
@@ -155,9 +157,9 @@ describe('follower replicating', () => {
     const state = follower(0);
     started(state, 0);
     replicated(state, 0, 1, 9);
-    expect(state.watermark).toBe(1);
+    expect(state.highWatermark).toBe(1);
     expect(effectsOfKind(replicated(state, 5, 6), 'close-stream')).toHaveLength(1);
-    expect(state.log.end).toBe(1);
+    expect(state.log.logEndOffset).toBe(1);
   });
 
   it('closes the stream on a batch whose epoch is below that of the last record', () => {
@@ -165,21 +167,21 @@ describe('follower replicating', () => {
     started(state, 1);
     const stream = state.streams;
     const effects = applyInput(state, {
-      ...{ kind: 'replicated', stream, leaderEpoch: leaderEpoch(3), watermark: offset(0) },
+      ...{ kind: 'replicated', stream, leaderEpoch: leaderEpoch(3), highWatermark: offset(0) },
       ...{ baseOffset: offset(1), endOffset: offset(2) },
       epochs: [{ epoch: leaderEpoch(0), startOffset: offset(1) }],
     });
     expect(effects).toEqual([{ kind: 'close-stream', stream }]);
-    expect(state.log.end).toBe(1);
+    expect(state.log.logEndOffset).toBe(1);
   });
 
   it('ignores a flush that began before a truncation', () => {
     const state = follower(5);
     diverged(state, 1, 3);
-    applyInput(state, { kind: 'stored', end: offset(3), truncations: 0 });
-    state.log.stored = offset(1);
-    applyInput(state, { kind: 'stored', end: offset(3), truncations: 0 });
-    expect(state.log.stored).toBe(1);
+    applyInput(state, { kind: 'stored', storedEnd: offset(3), truncations: 0 });
+    state.log.storedEnd = offset(1);
+    applyInput(state, { kind: 'stored', storedEnd: offset(3), truncations: 0 });
+    expect(state.log.storedEnd).toBe(1);
   });
 
   it('stops replicating and reports its log position once a leader election starts', () => {
@@ -214,7 +216,7 @@ describe('follower truncation and recovery', () => {
    * A follower in epoch 3 with five records, four of them committed. Epoch 2 was elected uncleanly.
    */
   function afterUnclean(start: Partial<PartitionStart>, isCompacted = false) {
-    const state = replica(5, { watermark: offset(4), ...start });
+    const state = replica(5, { highWatermark: offset(4), ...start });
     applyInput(
       state,
       committed(1, { ...ledBy(2, 3), uncleanEpoch: leaderEpoch(2) }, { isCompacted }),
@@ -228,7 +230,7 @@ describe('follower truncation and recovery', () => {
   });
 
   it('halts rather than lower the start offset of a compacted log that matched a leader since the unclean election', () => {
-    const state = afterUnclean({ verifiedEpoch: leaderEpoch(2), logStart: offset(4) }, true);
+    const state = afterUnclean({ verifiedEpoch: leaderEpoch(2), logStartOffset: offset(4) }, true);
     expect(effectsOfKind(diverged(state, 1, 3), 'halt')).toMatchObject([{ truncateTo: 3 }]);
   });
 
@@ -246,7 +248,9 @@ describe('follower truncation and recovery', () => {
       { to: 0 },
     ]);
     const history = [{ epoch: leaderEpoch(2), startOffset: offset(0) }];
-    expect(effectsOfKind(started(afterUnclean({ history }, true), 5), 'truncate')).toEqual([]);
+    expect(effectsOfKind(started(afterUnclean({ epochs: history }, true), 5), 'truncate')).toEqual(
+      [],
+    );
   });
 
   it('forgets the last leader epoch an emptied log matched only if it predates an unclean election', () => {
@@ -267,15 +271,15 @@ describe('follower truncation and recovery', () => {
   it("obeys the leader's log reset only if the log is empty or ends below the new start", () => {
     const resets = (records: number, start: number) =>
       effectsOfKind(
-        respondToOpen(follower(records), { kind: 'reset', logStart: offset(start) }),
+        respondToOpen(follower(records), { kind: 'reset', logStartOffset: offset(start) }),
         'reset',
       ).length;
     expect([resets(5, 6), resets(5, 5), resets(5, 3)]).toEqual([1, 0, 0]);
-    const empty = replica(0, { logStart: offset(5), logEnd: offset(5) });
+    const empty = replica(0, { logStartOffset: offset(5), logEndOffset: offset(5) });
     applyInput(empty, committed(1, ledBy(2, 3)));
-    const effects = respondToOpen(empty, { kind: 'reset', logStart: offset(3) });
+    const effects = respondToOpen(empty, { kind: 'reset', logStartOffset: offset(3) });
     expect(effectsOfKind(effects, 'reset')).toMatchObject([{ to: 3 }]);
-    expect(empty.log.stored).toBe(3);
+    expect(empty.log.storedEnd).toBe(3);
   });
 
   it('reports only its flushed offset for a leader election after a truncation', () => {
@@ -295,7 +299,7 @@ describe('follower truncation and recovery', () => {
     expect(effectsOfKind(effects, 'close-stream')).toMatchObject([{ stream: 1 }]);
     expect(effectsOfKind(effects, 'open-stream')).toEqual([]);
     expect(applyInput(state, { kind: 'truncated', truncations: 1 })).toMatchObject([
-      { kind: 'open-stream', leader: 3, logEnd: 3 },
+      { kind: 'open-stream', leader: 3, logEndOffset: 3 },
     ]);
   });
 
@@ -315,7 +319,7 @@ describe('follower truncation and recovery', () => {
   });
 
   it('reports no progress until the leader has accepted its replication stream', () => {
-    const state = replica(5, { storedEnd: offset(2), watermark: offset(2) });
+    const state = replica(5, { storedEnd: offset(2), highWatermark: offset(2) });
     applyInput(state, committed(1, ledBy(2, 3)));
     expect(stored(state, 5)).toEqual([]);
     expect(applyInput(state, { kind: 'log-start', offset: offset(1) })).toEqual([]);
@@ -337,7 +341,7 @@ describe('follower truncation and recovery', () => {
     replicated(state, 3, 4);
     replicated(state, 4, 5);
     expect(effectsOfKind(stored(state, 5), 'persist-verified-epoch')).toEqual([]);
-    expect(state.log.history.map(({ startOffset }) => startOffset)).toEqual([0, 3]);
+    expect(state.log.epochs.map(({ startOffset }) => startOffset)).toEqual([0, 3]);
   });
 
   it('a corrupt replica reports possible data loss in an election even if it is still in the ISR', () => {

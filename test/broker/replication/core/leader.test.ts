@@ -34,16 +34,16 @@ describe('leader high watermark', () => {
     produce(state, { count: 3 });
     stored(state, 3);
     report(state, 2, 3);
-    expect(state.watermark).toBe(0);
+    expect(state.highWatermark).toBe(0);
     report(state, 3, 2);
-    expect(state.watermark).toBe(2);
+    expect(state.highWatermark).toBe(2);
   });
 
   it('does not advance below min ISR', () => {
     const state = leader({ isr: nodes(1) });
     produce(state, { acks: 'leader' });
     stored(state, 1);
-    expect(state.watermark).toBe(0);
+    expect(state.highWatermark).toBe(0);
   });
 
   it('waits for a follower proposed for the ISR until the controller definitely rejects it', () => {
@@ -53,10 +53,10 @@ describe('leader high watermark', () => {
     produce(state);
     stored(state, 1);
     report(state, 2, 1);
-    expect(state.watermark).toBe(0);
+    expect(state.highWatermark).toBe(0);
     const response = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
     respondToProposal(state, response);
-    expect(state.watermark).toBe(1);
+    expect(state.highWatermark).toBe(1);
   });
 
   it('keeps waiting for a follower proposed for the ISR if only the retry is known to be rejected', () => {
@@ -71,13 +71,13 @@ describe('leader high watermark', () => {
     const response = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
     const reaffirmed = respondToProposal(state, response);
     expect(effectsOfKind(reaffirmed, 'propose')[0]?.proposal.isr.length).toBe(2);
-    expect(state.watermark).toBe(0);
+    expect(state.highWatermark).toBe(0);
     const isr = nodes(1, 2);
     applyInput(state, {
       kind: 'metadata',
       metadata: metadata({ isr, partitionEpoch: partitionEpoch(2) }),
     });
-    expect(state.watermark).toBe(1);
+    expect(state.highWatermark).toBe(1);
   });
 
   it('ignores reports from an old stream or beyond the log end', () => {
@@ -88,7 +88,7 @@ describe('leader high watermark', () => {
     report(state, 3, 2);
     open(state, 3, 2);
     report(state, 3, 1);
-    expect(state.watermark).toBe(0);
+    expect(state.highWatermark).toBe(0);
   });
 
   it("does not count the leader's own log until its new epoch is persisted", () => {
@@ -96,9 +96,9 @@ describe('leader high watermark', () => {
     applyInput(state, { kind: 'metadata', metadata: metadata({ isr: nodes(1, 2) }) });
     open(state, 2);
     report(state, 2, 2);
-    expect(state.watermark).toBe(0);
+    expect(state.highWatermark).toBe(0);
     applyInput(state, { kind: 'verified-epoch-persisted', epoch: leaderEpoch(1) });
-    expect(state.watermark).toBe(2);
+    expect(state.highWatermark).toBe(2);
   });
 });
 
@@ -153,7 +153,7 @@ describe('leader acknowledgements', () => {
       '2 LEASE_LOST not-written',
     ]);
     produce(state, { token: 3, acks: 'all' });
-    expect(state.log.end).toBe(2);
+    expect(state.log.logEndOffset).toBe(2);
   });
 
   it('times out one request among 200,000 without overflowing the stack', { tags: 'slow' }, () => {
@@ -177,7 +177,7 @@ describe('leader validating a produce request', () => {
   ])('rejects %o with %s and appends nothing', (overrides, code) => {
     const state = leader({ isr: nodes(1) });
     expect(replies(produce(state, overrides))).toEqual([`1 ${code} not-written`]);
-    expect(state.log.end).toBe(0);
+    expect(state.log.logEndOffset).toBe(0);
   });
 
   it('rejects acks=semi-sync when semi.sync.replicas is 0', () => {
@@ -192,7 +192,7 @@ describe('leader validating a produce request', () => {
     produce(state, { token: 1 });
     const verdict = { kind: 'duplicate', baseOffset: offset(0), endOffset: offset(1) } as const;
     expect(replies(produce(state, { token: 2, verdict, isDiskFull: true }))).toEqual([]);
-    expect(state.log.end).toBe(1);
+    expect(state.log.logEndOffset).toBe(1);
     stored(state, 1);
     report(state, 2, 1);
     const [first, second] = effectsOfKind(report(state, 3, 1), 'reply');

@@ -220,7 +220,7 @@ describe('a leader that its followers cannot reach', () => {
       nowMs: 0,
       hasLeft,
     });
-    const tail = { lastEpoch: leaderEpoch(1), logEnd: offset(has) };
+    const tail = { lastEpoch: leaderEpoch(1), logEndOffset: offset(has) };
     const epochs = { leaderEpoch: leaderEpoch(1), partitionEpoch: partitionEpoch(1) };
     applyInput(state, { kind: 'follower-opened', ...identity, stream, ...epochs, ...tail });
   }

@@ -40,14 +40,14 @@ describe('leader handling follower streams', () => {
   /** Leads epoch 3 with records 4 to 7 of epoch 2. Earlier records are deleted. */
   function leading(): PartitionState {
     const history = [{ epoch: leaderEpoch(2), startOffset: offset(4) }];
-    const state = replica(8, { logStart: offset(4), history });
+    const state = replica(8, { logStartOffset: offset(4), epochs: history });
     applyInput(state, committed(1, { leaderEpoch: leaderEpoch(3), isr: nodes(1, 2) }));
     applyInput(state, { kind: 'verified-epoch-persisted', epoch: leaderEpoch(3) });
     return state;
   }
 
   function responseTo(state: PartitionState, overrides: Partial<FollowerOpened> = {}) {
-    const tail = { lastEpoch: leaderEpoch(2), logEnd: offset(6) };
+    const tail = { lastEpoch: leaderEpoch(2), logEndOffset: offset(6) };
     return effectsOfKind(
       applyInput(state, {
         kind: 'follower-opened',
@@ -86,11 +86,15 @@ describe('leader handling follower streams', () => {
 
   it.each([
     ['agrees', {}, { kind: 'start', from: 6, epochStart: 8 }],
-    ['ends below the start', { logEnd: offset(3) }, { kind: 'reset', logStart: 4 }],
-    ['is empty where a batch begins', { ...empty, base, logEnd: base }, { kind: 'start', from: 3 }],
-    ['is empty inside a batch', { ...empty, base }, { kind: 'reset', logStart: 3 }],
+    ['ends below the start', { logEndOffset: offset(3) }, { kind: 'reset', logStartOffset: 4 }],
+    [
+      'is empty where a batch begins',
+      { ...empty, base, logEndOffset: base },
+      { kind: 'start', from: 3 },
+    ],
+    ['is empty inside a batch', { ...empty, base }, { kind: 'reset', logStartOffset: 3 }],
     ['has records from inside a batch on', { base }, { kind: 'start', from: 6 }],
-    ['is longer', { base, logEnd: offset(9) }, { kind: 'diverged', epoch: 2, endOffset: 8 }],
+    ['is longer', { base, logEndOffset: offset(9) }, { kind: 'diverged', epoch: 2, endOffset: 8 }],
     [
       'ends in a deleted epoch',
       { base, lastEpoch: leaderEpoch(1) },
@@ -104,17 +108,22 @@ describe('leader handling follower streams', () => {
   );
 
   it.each([
-    ['below the start of the epoch', { logEnd: offset(8), storedEnd: offset(7) }],
-    ['beyond its own log', { logEnd: offset(7), storedEnd: offset(8) }],
+    ['below the start of the epoch', { logEndOffset: offset(8), storedEnd: offset(7) }],
+    ['beyond its own log', { logEndOffset: offset(7), storedEnd: offset(8) }],
   ])(
     'ignores a reported stored end offset %s',
-    (_how, ends: Pick<FollowerReported, 'logEnd' | 'storedEnd'>) => {
+    (_how, ends: Pick<FollowerReported, 'logEndOffset' | 'storedEnd'>) => {
       const state = leading();
       responseTo(state);
-      applyInput(state, { kind: 'follower-reported', ...ofSecond, ...ends, logStart: offset(0) });
-      expect(state.watermark).toBe(4);
+      applyInput(state, {
+        kind: 'follower-reported',
+        ...ofSecond,
+        ...ends,
+        logStartOffset: offset(0),
+      });
+      expect(state.highWatermark).toBe(4);
       report(state, 2, 8);
-      expect(state.watermark).toBe(8);
+      expect(state.highWatermark).toBe(8);
     },
   );
 
@@ -122,8 +131,12 @@ describe('leader handling follower streams', () => {
     const state = leading();
     const ofThird = { ...ofSecond, follower: nodeId(3), brokerEpoch: brokerEpoch(3) };
     responseTo(state, ofThird);
-    const proposed = (logStart: number) => {
-      const ends = { logStart: offset(logStart), logEnd: offset(8), storedEnd: offset(8) };
+    const proposed = (logStartOffset: number) => {
+      const ends = {
+        logStartOffset: offset(logStartOffset),
+        logEndOffset: offset(8),
+        storedEnd: offset(8),
+      };
       applyInput(state, { kind: 'follower-reported', ...ofThird, ...ends });
       return effectsOfKind(fireTimer(state, 0), 'propose');
     };

@@ -96,10 +96,10 @@ describe('leader requesting ISR changes', () => {
     produce(state);
     stored(state, 1);
     report(state, 2, 1);
-    expect([proposals(fireTimer(state, 200)), state.watermark]).toEqual([[], 0]);
+    expect([proposals(fireTimer(state, 200)), state.highWatermark]).toEqual([[], 0]);
     close(state, 3);
     applyInput(state, committed(2, { isr: nodes(1, 2) }));
-    expect(state.watermark).toBe(1);
+    expect(state.highWatermark).toBe(1);
   });
 
   it('emits a shrink event with the stored end offset and lag of the removed member', () => {

@@ -92,7 +92,7 @@ describe('validating a fetch position or read-your-writes token', () => {
       stream: 1,
       leaderEpoch: leaderEpoch(1),
       lastEpoch: leaderEpoch(1),
-      logEnd: offset(2),
+      logEndOffset: offset(2),
       partitionEpoch: partitionEpoch(1),
     });
     report(state, 2, 2);
@@ -141,7 +141,7 @@ describe('validating a fetch position or read-your-writes token', () => {
         metadata: metadata({ leaderEpoch: leaderEpoch(3), isr: nodes(1) }),
       });
       produce(state, { count: 2, acks: 'none' });
-      expect(state).toMatchObject({ watermark: 5, log: { end: 7 } });
+      expect(state).toMatchObject({ highWatermark: 5, log: { logEndOffset: 7 } });
       const verdict = decideRead(state, { ...read(next), position: at(1, next) });
       expect(verdict).toEqual({ kind: 'position-lost', divergedAt: 5 });
       expect(decideRead(state, { ...read(5), position: at(1, 5) }).kind).toBe('wait');
@@ -153,7 +153,7 @@ describe('validating a fetch position or read-your-writes token', () => {
       { epoch: leaderEpoch(1), startOffset: offset(0) },
       { epoch: leaderEpoch(2), startOffset: offset(5) },
     ];
-    const state = soleLeader(replica(5, { history }));
+    const state = soleLeader(replica(5, { epochs: history }));
     expect(decideRead(state, read(0, [1, 6]))).toEqual({ kind: 'position-lost', divergedAt: 5 });
     expect(decideRead(state, read(0, [1, 5])).kind).toBe('serve');
   });
@@ -178,7 +178,7 @@ describe('validating a fetch position or read-your-writes token', () => {
       epoch: leaderEpoch(epoch),
       startOffset: offset(2 * epoch - 2),
     }));
-    const state = replica(5, { history });
+    const state = replica(5, { epochs: history });
     applyInput(state, {
       kind: 'metadata',
       metadata: metadata({ leader: nodeId(2), leaderEpoch: leaderEpoch(3) }),

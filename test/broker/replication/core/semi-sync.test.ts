@@ -159,7 +159,7 @@ describe('acks=semi-sync writes', () => {
       brokerEpoch: state.metadata?.replicas[2]?.brokerEpoch ?? state.brokerEpoch,
       leaderEpoch: state.metadata?.leaderEpoch ?? state.verifiedEpoch,
       lastEpoch: undefined,
-      logEnd: state.log.start,
+      logEndOffset: state.log.logStartOffset,
       partitionEpoch: partitionEpoch(1),
     });
     const after = state.role.kind === 'leader' ? state.role.followers.get(nodeId(3)) : undefined;

@@ -85,8 +85,8 @@ const start = {
   kind: 'start',
   from: offset(3),
   epochStart: offset(3),
-  watermark: offset(3),
-  logStart: offset(0),
+  highWatermark: offset(3),
+  logStartOffset: offset(0),
 } as const;
 
 describeInput(
@@ -104,9 +104,9 @@ describeInput(
     baseOffset: offset(3),
     endOffset: offset(3),
     epochs: [],
-    watermark: offset(3),
+    highWatermark: offset(3),
   },
-  { ...ofAnother, 'with an unchanged high watermark': { watermark: offset(2) } },
+  { ...ofAnother, 'with an unchanged high watermark': { highWatermark: offset(2) } },
   { opening, closed, electing },
 );
 
@@ -180,9 +180,9 @@ describeInput(
   {
     kind: 'follower-reported',
     ...inEpoch,
-    logEnd: offset(2),
+    logEndOffset: offset(2),
     storedEnd: offset(2),
-    logStart: offset(0),
+    logStartOffset: offset(0),
   },
   { ...ofOthers, 'of another epoch': { leaderEpoch: leaderEpoch(0) } },
   {
@@ -196,7 +196,7 @@ describeInput(
           kind: 'follower-opened',
           ...inEpoch,
           lastEpoch: leaderEpoch(0),
-          logEnd: offset(2),
+          logEndOffset: offset(2),
           partitionEpoch: partitionEpoch(1),
         });
       },
@@ -210,7 +210,7 @@ const restarted = {
   ...inEpoch,
   brokerEpoch: brokerEpoch(7),
   lastEpoch: undefined,
-  logEnd: offset(0),
+  logEndOffset: offset(0),
 };
 
 describeInput(

@@ -17,9 +17,12 @@ describe('continuesUploaded', () => {
     ['has other records at their offsets', { start: 0, end: 9, epoch: 1 }, false],
   ])('judges a log that %s', (_, { start, end, epoch }, continues) => {
     const history = [{ epoch: leaderEpoch(epoch), startOffset: offset(start) }];
-    expect(continuesUploaded({ start: offset(start), end: offset(end), history }, uploaded)).toBe(
-      continues,
-    );
+    expect(
+      continuesUploaded(
+        { logStartOffset: offset(start), logEndOffset: offset(end), epochs: history },
+        uploaded,
+      ),
+    ).toBe(continues);
   });
 });
 
@@ -34,7 +37,7 @@ describe('endOfEpochWithUploaded', () => {
     applyInput(state, { kind: 'metadata', metadata: alone });
     applyInput(state, { kind: 'verified-epoch-persisted', epoch: alone.leaderEpoch });
     const history = [{ epoch: leaderEpoch(4), startOffset: offset(6) }];
-    const log = { ...state.log, start: offset(6), history };
+    const log = { ...state.log, logStartOffset: offset(6), epochs: history };
     return endOfEpochWithUploaded(
       { ...state, log },
       sampleManifest(...uploadedEpochs),

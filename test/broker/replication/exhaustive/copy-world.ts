@@ -56,7 +56,7 @@ function brokerKey(broker: TestBroker): unknown {
     broker.verifiedEpoch,
     broker.persisting,
     records.map(({ id, epoch }) => `${id}.${epoch}`).join(),
-    [core.watermark, core.verifiedEpoch, core.forfeitedEpoch, core.streams, log.stored],
+    [core.highWatermark, core.verifiedEpoch, core.forfeitedEpoch, core.streams, log.storedEnd],
     roleKey(role),
   ];
 }
@@ -90,7 +90,7 @@ function copyBroker(broker: TestBroker): TestBroker {
 function copyCore(core: PartitionState): PartitionState {
   return {
     ...core,
-    log: { ...core.log, history: [...core.log.history] },
+    log: { ...core.log, epochs: [...core.log.epochs] },
     role: copyRole(core.role),
   };
 }

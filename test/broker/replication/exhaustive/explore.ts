@@ -183,8 +183,9 @@ function nodeActions(visited: Visited, bounds: Bounds, node: NodeId): Action[] {
       ]);
     }
     for (const other of world.brokers) {
-      const { log, watermark } = other.core;
-      const isBehind = log.end < broker.records.length || watermark < broker.core.watermark;
+      const { log, highWatermark } = other.core;
+      const isBehind =
+        log.logEndOffset < broker.records.length || highWatermark < broker.core.highWatermark;
       if (other === broker || !isBehind || other.core.role.kind !== 'follower') continue;
       actions.push([`copy ${node} ${other.node}`, (next) => void copy(next, node, other.node)]);
     }

@@ -13,7 +13,7 @@ const validate = (bytes: Buffer, from: number): ReturnType<typeof validateBatche
     leaderEpoch: leaderEpoch(1),
     baseOffset: offset(from),
     bytes,
-    watermark: offset(0),
+    highWatermark: offset(0),
   });
 
 describe('validateBatches', () => {

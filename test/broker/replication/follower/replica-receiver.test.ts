@@ -49,7 +49,12 @@ describe('follower on a slow disk', () => {
     send: SendFrame,
   ): void {
     const highWatermark = offset(0);
-    const value = { from: logEnd, epochStart: offset(0), highWatermark, logStart: offset(0) };
+    const value = {
+      from: logEnd,
+      epochStart: offset(0),
+      highWatermark,
+      logStart: offset(0),
+    };
     send({ opened: [{ slot, stream, leaderEpoch: epoch, result: { kind: 'start', value } }] });
     for (let at = Number(logEnd); at < records; at++) {
       const bytes = batch({ baseOffset: at, payload: 1_200, epoch: 1 });
@@ -64,7 +69,7 @@ describe('follower on a slow disk', () => {
     const stuck = world.disk.faults.add(onOperation('sync'), hang);
     driver.step({ kind: 'metadata', metadata: metadata({ leaderEpoch: leaderEpoch(1) }) });
     await world.settle(500);
-    expect(log.logEndOffset).toBe(2);
+    expect(log.logEnd).toBe(2);
     expect(failures).toEqual([]);
     stuck.remove();
     await world.settle(2_000);
@@ -94,7 +99,7 @@ describe('follower record deletions', () => {
   it('skips to the latest log start offset instead of applying each one', async () => {
     const { world, driver } = await withManyDeletions();
     await world.settle(1_000);
-    expect(driver.log.startOffset).toBe(99);
+    expect(driver.log.logStartOffset).toBe(99);
   });
 
   it('drops a pending log start offset when its stream closes', async () => {
@@ -102,7 +107,7 @@ describe('follower record deletions', () => {
     driver.step({ kind: 'stream-closed', stream: 1 });
     driver.step({ kind: 'leader-reachable', node: nodeId(1) });
     await world.settle(1_000);
-    expect(driver.log.startOffset).toBe(1);
+    expect(driver.log.logStartOffset).toBe(1);
   });
 
   it('retries a failed deletion although the leader sends each offset only once', async () => {
@@ -110,10 +115,10 @@ describe('follower record deletions', () => {
     world.disk.faults.add(onOperation('remove'), failWith('EMFILE'));
     sendStart(100, 100);
     await world.settle(100);
-    expect(driver.state.log.start).toBe(0);
+    expect(driver.state.log.logStartOffset).toBe(0);
     world.disk.faults.clear();
     await world.settle(2_000);
-    expect(driver.state.log.start).toBe(100);
+    expect(driver.state.log.logStartOffset).toBe(100);
   });
 
   it('updates the reported log start offset when the log is already ahead of it', async () => {
@@ -124,7 +129,7 @@ describe('follower record deletions', () => {
     await world.run(log.deleteRecords(offset(60)));
     sendStart(50, 100);
     await world.settle(100);
-    expect(driver.state.log.start).toBe(60);
+    expect(driver.state.log.logStartOffset).toBe(60);
   });
 
   it('applies a log start offset above its old high watermark when a new high watermark arrives with it', async () => {
@@ -132,7 +137,12 @@ describe('follower record deletions', () => {
     const endpoint = scriptedLeader(
       ({ slot, stream, logEnd, leaderEpoch: epoch }, send) => {
         const none = offset(0);
-        const value = { from: logEnd, epochStart: none, highWatermark: none, logStart: offset(0) };
+        const value = {
+          from: logEnd,
+          epochStart: none,
+          highWatermark: none,
+          logStart: offset(0),
+        };
         send({ opened: [{ slot, stream, leaderEpoch: epoch, result: { kind: 'start', value } }] });
         for (let at = 0; at < 6; at++) {
           const bytes = batch({ baseOffset: at, payload: 100, epoch: 1 });
@@ -148,7 +158,7 @@ describe('follower record deletions', () => {
     driver.step({ kind: 'metadata', metadata: metadata({ leaderEpoch: leaderEpoch(1) }) });
     await world.settle(1_000);
     expect(driver.highWatermark).toBe(6);
-    expect(driver.log.startOffset).toBe(3);
+    expect(driver.log.logStartOffset).toBe(3);
     expect([starts[0], starts.at(-1)]).toEqual([0, 3]);
   });
 });
@@ -173,7 +183,7 @@ describe('follower with invalid frames', () => {
     sendBatch(0);
     send(follower);
     await world.settle(500);
-    expect([leader.seen.closes, log.logEndOffset]).toEqual([1, 1]);
+    expect([leader.seen.closes, log.logEnd]).toEqual([1, 1]);
     expect(openRequests).toMatchObject([{ logEnd: 0 }, { logEnd: 1 }]);
     sendBatch(1);
     await world.settle(500);

@@ -26,11 +26,15 @@ describe('leader-side replication flow control and errors', () => {
   it('sends at most one flow-control window beyond what the follower has confirmed', async () => {
     const { world, dial, produce } = await startLeaderWithLinks({ reserveBytes: 0 });
     const link = dial(3);
-    link.open({ incarnation: 3, stream: 2, logEnd: 1 });
+    link.open({ incarnation: 3, stream: 2, logEndOffset: 1 });
     for (let written = 0; written < 12; written++) await produce(1, mebibyte);
     const sent = () => link.frames.flatMap(({ batches }) => batches).length;
     const report = async (stream: number, logEnd: number): Promise<void> => {
-      const ends = { logEnd: offset(logEnd), storedEnd: undefined, logStart: offset(0) };
+      const ends = {
+        logEnd: offset(logEnd),
+        storedEnd: undefined,
+        logStart: offset(0),
+      };
       link.sendFrame({ reports: [{ slot: 1, stream, leaderEpoch: leaderEpoch(1), ...ends }] });
       await world.settle();
     };
@@ -46,22 +50,22 @@ describe('leader-side replication flow control and errors', () => {
     ['the batches', 1],
   ])(
     'rejects the stream if reading %s fails, and serves it when it reopens',
-    async (_what, logEnd) => {
+    async (_what, logEndOffset) => {
       const { world, driver, dial, produce, commit } = await startLeaderWithLinks({
         tailCacheBytes: 0,
       });
       await produce(2);
       await commit();
       // An empty follower needs the base offset of the batch that contains the log start.
-      if (logEnd === 0) await world.run(driver.deleteRecords(offset(2)));
+      if (logEndOffset === 0) await world.run(driver.deleteRecords(offset(2)));
       world.disk.faults.add(allOf(onOperation('read'), nth(1)), failWith('EIO'));
       const link = dial(2);
       const responses = () =>
         link.frames.flatMap(({ opened }) => opened.map((item) => item.result?.kind));
-      link.open({ incarnation: 2, stream: 2, logEnd });
+      link.open({ incarnation: 2, stream: 2, logEndOffset });
       await world.settle();
       expect(responses().at(-1)).toBe('refused');
-      link.open({ incarnation: 2, stream: 3, logEnd: 1 });
+      link.open({ incarnation: 2, stream: 3, logEndOffset: 1 });
       await world.settle();
       expect(link.frames.flatMap(({ batches }) => batches)).toMatchObject([
         { stream: 3, baseOffset: 1 },
@@ -73,8 +77,8 @@ describe('leader-side replication flow control and errors', () => {
     const unreadable = Buffer.of(0x0a, 0x7f);
     const { world, dial, produce } = await startLeaderWithLinks();
     const [bad, good] = [dial(2), dial(3)];
-    bad.open({ incarnation: 2, stream: 2, logEnd: 1 });
-    good.open({ incarnation: 3, stream: 2, logEnd: 1 });
+    bad.open({ incarnation: 2, stream: 2, logEndOffset: 1 });
+    good.open({ incarnation: 3, stream: 2, logEndOffset: 1 });
     await world.settle();
     bad.handlers.onFrame(unreadable, Buffer.alloc(0));
     await produce();
@@ -85,7 +89,7 @@ describe('leader-side replication flow control and errors', () => {
   it('does not keep a whole produce request in memory per small batch while the follower is stalled', async () => {
     const { world, dial, produce } = await startLeaderWithLinks();
     const { frames, open, stall } = dial(2);
-    open({ incarnation: 2, stream: 2, logEnd: 1 });
+    open({ incarnation: 2, stream: 2, logEndOffset: 1 });
     await world.settle();
     const { payloads, resume } = stall();
     for (let at = 0; at < 100; at++) await produce(1, 1_000, 500_000);
@@ -244,7 +248,7 @@ describe("a follower's replication request that arrives before the election resu
     };
     await setLeader(undefined);
     const link = dial(3);
-    link.open({ incarnation: 3, stream: 2, logEnd: 1, epoch });
+    link.open({ incarnation: 3, stream: 2, logEndOffset: 1, epoch });
     await world.settle();
     return { world, driver, dial, link, setLeader, responses: link.responses };
   }
@@ -278,7 +282,7 @@ describe("a follower's replication request that arrives before the election resu
       const { world, driver, dial } = await startLeaderWithLinks();
       driver.step({ kind });
       const link = dial(3);
-      link.open({ incarnation: 3, stream: 2, logEnd: 1, epoch: 1 });
+      link.open({ incarnation: 3, stream: 2, logEndOffset: 1, epoch: 1 });
       await world.settle();
       expect(link.frames).toMatchObject([{ opened: [{ result: { kind: 'refused' } }] }]);
     },
@@ -299,7 +303,7 @@ describe("a follower's replication request that arrives before the election resu
   it('does not give a restarted follower the response meant for its earlier incarnation', async () => {
     const { dial, setLeader } = await openedDuringElection(2);
     const present = dial(3);
-    present.open({ incarnation: 13, stream: 2, logEnd: 5, epoch: 2 });
+    present.open({ incarnation: 13, stream: 2, logEndOffset: 5, epoch: 2 });
     await setLeader(1);
     expect(present.responses()).toEqual(['diverging']);
   });
@@ -313,7 +317,7 @@ describe('leader-side replication with a stale link from a restarted follower', 
     const { world, driver, dial } = await startLeaderWithLinks();
     const opened = async (incarnation: number) => {
       const link = dial(follower);
-      link.open({ incarnation, stream: 1, logEnd: 0 });
+      link.open({ incarnation, stream: 1, logEndOffset: 0 });
       await world.settle();
       return link;
     };
@@ -346,7 +350,7 @@ describe('leader-side replication with a stale link from a restarted follower', 
   it('rejects a late open request on an old link without closing the new stream', async () => {
     const { world, dial, present } = await twoLinks();
     const late = dial(follower);
-    late.open({ incarnation: 13, stream: 1, logEnd: 0, epoch: 0 });
+    late.open({ incarnation: 13, stream: 1, logEndOffset: 0, epoch: 0 });
     await world.settle();
     expect([late.responses(), present.responses()]).toEqual([['refused'], ['start']]);
   });
@@ -359,7 +363,7 @@ describe('leader-side replication after a record deletion', () => {
     await commit();
     await world.run(driver.deleteRecords(offset(2)));
     const { frames, open } = dial(2);
-    open({ incarnation: 12, stream: 1, logEnd: 3 });
+    open({ incarnation: 12, stream: 1, logEndOffset: 3 });
     await world.settle();
     expect(frames.flatMap(({ batches }) => batches)).toMatchObject([{ baseOffset: 3 }]);
     const updates = frames.flatMap(({ watermarks }) => watermarks);
@@ -374,7 +378,7 @@ describe('leader-side replication after a record deletion', () => {
     await commit();
     await world.run(driver.deleteRecords(offset(3)));
     const { frames, open } = dial(2);
-    open({ incarnation: 12, stream: 1, logEnd: 1 });
+    open({ incarnation: 12, stream: 1, logEndOffset: 1 });
     await world.settle(1_000);
     const firstWithBatches = frames.findIndex(({ batches }) => batches.length > 0);
     expect(frames[firstWithBatches]?.batches).toMatchObject([{ baseOffset: 1 }]);
@@ -390,7 +394,7 @@ describe('leader-side replication after a record deletion', () => {
     await commit();
     await world.run(driver.deleteRecords(offset(4)));
     const { frames, open } = dial(2);
-    open({ incarnation: 12, stream: 1, logEnd: 2 });
+    open({ incarnation: 12, stream: 1, logEndOffset: 2 });
     await world.settle(1_000);
     const responses = frames.flatMap(({ opened }) => opened).map(({ result }) => result);
     expect(responses).toEqual([{ kind: 'reset', value: { logStart: 4 } }]);
@@ -406,7 +410,7 @@ describe('leader-side replication when records are deleted during a disk read', 
     await commit();
     const follower = dial(2);
     const stuck = world.disk.faults.add(onOperation('read'), hang);
-    follower.open({ incarnation: 12, stream: 1, logEnd: 1 });
+    follower.open({ incarnation: 12, stream: 1, logEndOffset: 1 });
     await world.settle();
     expect(stuck.hitCount).toBe(1);
     await world.run(driver.deleteRecords(driver.highWatermark));
@@ -427,7 +431,7 @@ describe('leader-side replication when records are deleted during a disk read', 
 
   it('keeps serving a stream that the follower has opened since', async () => {
     const { driver, produce, frames, open, resume } = await deleteDuringRead();
-    open({ incarnation: 12, stream: 2, logEnd: driver.log.endOffset });
+    open({ incarnation: 12, stream: 2, logEndOffset: driver.log.logEndOffset });
     await resume();
     await produce();
     const responses = frames.flatMap(({ opened }) => opened);

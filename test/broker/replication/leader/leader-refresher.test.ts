@@ -36,13 +36,13 @@ async function leadingAll(isrOf: (partition: number) => number[]) {
   for (const driver of manager.replicas()) {
     const leaderEpoch = driver.state.metadata?.leaderEpoch;
     if (leaderEpoch === undefined) throw new Error('expected the replica to have metadata');
-    const logEnd = offset(0);
+    const logEndOffset = offset(0);
     const stream = {
       follower: three.nodeId,
       brokerEpoch: three.brokerEpoch,
       stream: 1,
       leaderEpoch,
-      logEnd,
+      logEndOffset,
     };
     driver.step({
       kind: 'follower-opened',
@@ -50,7 +50,12 @@ async function leadingAll(isrOf: (partition: number) => number[]) {
       lastEpoch: undefined,
       partitionEpoch: partitionEpoch(1),
     });
-    driver.step({ kind: 'follower-reported', ...stream, storedEnd: logEnd, logStart: offset(0) });
+    driver.step({
+      kind: 'follower-reported',
+      ...stream,
+      storedEnd: logEndOffset,
+      logStartOffset: offset(0),
+    });
   }
   const accept = (): void => {
     const sets = { isr: nodes(2, 1, 3), semiSyncMembers: [], semiSyncReplicas: 0 };

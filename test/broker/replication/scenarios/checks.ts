@@ -43,7 +43,7 @@ export function onAck(
     const blamed = lacking.filter((node) => world.brokers[node - 1]?.hasLostStorage !== true);
     if (blamed.length > 0)
       throw new Violation(`rule acks-are-accurate: ack of ${id}, not stored by ${blamed.join()}`);
-    if (broker.core.watermark <= at)
+    if (broker.core.highWatermark <= at)
       throw new Violation(`rule acks-are-accurate: ack of ${id} above the watermark`);
   } else if (holders.length + lost.length < world.options.semiSyncReplicas) {
     throw new Violation(
@@ -62,10 +62,10 @@ export function onAck(
  * durable as one acknowledged with acks=all.
  */
 export function onWatermark(world: World, broker: TestBroker): void {
-  const { role, watermark } = broker.core;
+  const { role, highWatermark } = broker.core;
   if (role.kind !== 'leader' || world.options.isOverBudget === true) return;
-  world.ghost.trueWatermark = Math.max(world.ghost.trueWatermark, watermark);
-  for (let at = 0; at < watermark; at++) {
+  world.ghost.trueWatermark = Math.max(world.ghost.trueWatermark, highWatermark);
+  for (let at = 0; at < highWatermark; at++) {
     const id = broker.records[at]?.id ?? 0;
     if (world.ghost.acks.some((ack) => ack.id === id && ack.acks === 'all')) continue;
     const lost = world.brokers.filter((other) => other.hasLostStorage).map(({ node }) => node);
@@ -120,12 +120,12 @@ export function checkWorld(world: World): void {
   for (const broker of world.brokers) {
     const { core } = broker;
     if (!broker.isUp) continue;
-    if (core.watermark > core.log.end)
+    if (core.highWatermark > core.log.logEndOffset)
       throw new Violation(`rule watermarks-are-ordered: watermark above end`);
-    if (core.log.end !== (broker.truncation?.to ?? broker.records.length))
+    if (core.log.logEndOffset !== (broker.truncation?.to ?? broker.records.length))
       throw new Violation('the log end offset in the core differs from the disk');
     if (core.role.kind === 'leader') {
-      world.ghost.trueWatermark = Math.max(world.ghost.trueWatermark, core.watermark);
+      world.ghost.trueWatermark = Math.max(world.ghost.trueWatermark, core.highWatermark);
     }
   }
   checkLogMatching(world);
@@ -266,30 +266,30 @@ function checkReaders(world: World): void {
 
 /** Rule state-matches-log: the epoch history matches the records. */
 function checkHistory({ node, core, records, truncation }: TestBroker): void {
-  const { history } = core.log;
+  const { epochs } = core.log;
   let entries = 0;
   let last = -1;
   for (let at = 0; at < (truncation?.to ?? records.length); at++) {
     const epoch = records[at]?.epoch ?? 0;
     if (epoch === last) continue;
-    const entry = history[entries++];
+    const entry = epochs[entries++];
     if (entry?.epoch !== epoch || entry.startOffset !== at) entries = -1;
     if (entries < 0) break;
     last = epoch;
   }
-  if (entries === history.length) return;
+  if (entries === epochs.length) return;
   throw new Violation(`rule state-matches-log: the history of ${node} is not that of its records`);
 }
 
 /** Rule watermarks-are-ordered: a leader's high watermark never decreases. */
-function checkRising({ node, core: { role, watermark } }: TestBroker): void {
+function checkRising({ node, core: { role, highWatermark } }: TestBroker): void {
   if (role.kind !== 'leader') return;
   const before = lastWatermarks.get(role) ?? 0;
-  if (watermark < before)
+  if (highWatermark < before)
     throw new Violation(
-      `rule watermarks-are-ordered: ${node} goes back from ${before} to ${watermark}`,
+      `rule watermarks-are-ordered: ${node} goes back from ${before} to ${highWatermark}`,
     );
-  lastWatermarks.set(role, watermark);
+  lastWatermarks.set(role, highWatermark);
 }
 
 /** The last high watermark seen for each leader role. */
@@ -308,7 +308,7 @@ function checkEnd({ controller, ghost }: World, { node, core }: TestBroker): voi
 
 /** Rule read-records-stay-readable: reads stay below the high watermark of some leader. */
 function checkServed({ ghost }: World, { node, core }: TestBroker): void {
-  const request = { offset: core.log.start, position: undefined, token: undefined };
+  const request = { offset: core.log.logStartOffset, position: undefined, token: undefined };
   const verdict = decideRead(core, request);
   if (verdict.kind !== 'serve' || verdict.upTo <= ghost.trueWatermark) return;
   throw new Violation(
@@ -322,7 +322,7 @@ function checkServed({ ghost }: World, { node, core }: TestBroker): void {
  */
 function checkSession({ node, core, records }: TestBroker, { id, at, epoch }: SessionToken): void {
   const token = { epoch: leaderEpoch(epoch), offset: offset(at + 1) };
-  const verdict = decideRead(core, { offset: core.log.start, position: undefined, token });
+  const verdict = decideRead(core, { offset: core.log.logStartOffset, position: undefined, token });
   const held = records[at];
   if (verdict.kind === 'serve' && held?.id !== id) {
     throw new Violation(

@@ -140,18 +140,27 @@ function pull(world: World, from: NodeId, to: NodeId): void {
   if (from === to) return;
   const { core } = brokerOf(world, to);
   let end = -1;
-  while (core.log.end !== end) {
-    end = core.log.end;
+  while (core.log.logEndOffset !== end) {
+    end = core.log.logEndOffset;
     if (!copy(world, from, to)) return;
   }
 }
 
 function fingerprint(world: World): string {
   const brokers = world.brokers.map(({ core, storedEnd, verifiedEpoch, applied }) => {
-    const { log, role, watermark } = core;
+    const { log, role, highWatermark } = core;
     const phase = role.kind === 'follower' ? role.phase : '';
     const pending = role.kind === 'leader' ? role.proposals : '';
-    return [log.end, storedEnd, verifiedEpoch, applied, role.kind, phase, pending, watermark];
+    return [
+      log.logEndOffset,
+      storedEnd,
+      verifiedEpoch,
+      applied,
+      role.kind,
+      phase,
+      pending,
+      highWatermark,
+    ];
   });
   return JSON.stringify([brokers, world.messages.length, world.controller.versions.length]);
 }

@@ -59,10 +59,10 @@ class LagSimulation {
     this.#core = createPartition({
       self: nodeId(1),
       brokerEpoch: brokerEpoch(1),
-      logStart: offset(0),
-      logEnd: offset(0),
-      history: [],
-      watermark: offset(0),
+      logStartOffset: offset(0),
+      logEndOffset: offset(0),
+      epochs: [],
+      highWatermark: offset(0),
       verifiedEpoch: leaderEpoch(1),
       isSuspect: false,
       forfeitedEpoch: undefined,
@@ -89,7 +89,8 @@ class LagSimulation {
     this.#servedMs += ableToServeMs;
     for (const member of this.#followers) {
       if (member.isOpen) member.openMs = this.#servedMs;
-      if (member.isOpen && member.stored === this.#core.log.end) member.caughtUpMs = this.#servedMs;
+      if (member.isOpen && member.stored === this.#core.log.logEndOffset)
+        member.caughtUpMs = this.#servedMs;
     }
     this.#feed({ kind: 'timer', nowMs: this.#nowMs, ableToServeMs });
     for (const member of this.#followers) this.#checkKept(member);
@@ -101,12 +102,12 @@ class LagSimulation {
     const verdict = { kind: 'fresh' } as const;
     const plain = { expectedOffset: undefined, isDiskFull: false, acks: 'leader' } as const;
     this.#feed({ kind: 'produce', token, count: 1, ...times, verdict, ...plain });
-    this.#feed({ kind: 'stored', end: this.#core.log.end, truncations: 0 });
+    this.#feed({ kind: 'stored', storedEnd: this.#core.log.logEndOffset, truncations: 0 });
   }
 
   #store(follower: Follower): void {
     if (!follower.isOpen) return;
-    follower.stored = this.#core.log.end;
+    follower.stored = this.#core.log.logEndOffset;
     this.#report(follower);
   }
 
@@ -115,9 +116,9 @@ class LagSimulation {
     this.#feed({
       kind: 'follower-reported',
       ...this.#stamps(node, stream),
-      logEnd: end,
+      logEndOffset: end,
       storedEnd: end,
-      logStart: offset(0),
+      logStartOffset: offset(0),
     });
   }
 
@@ -125,14 +126,14 @@ class LagSimulation {
     if (follower.isOpen) return;
     follower.isOpen = true;
     follower.stream++;
-    const logEnd = offset(follower.stored);
+    const logEndOffset = offset(follower.stored);
     const lastEpoch = follower.stored === 0 ? undefined : leaderEpoch(1);
     const stamps = this.#stamps(follower.node, follower.stream);
     this.#feed({
       kind: 'follower-opened',
       ...stamps,
       lastEpoch,
-      logEnd,
+      logEndOffset,
       partitionEpoch: partitionEpoch(1),
     });
     this.#report(follower);

@@ -206,7 +206,7 @@ function showNode(world: World, at: NodeId, names: readonly string[]): string {
   const role = isUp ? core.role.kind : 'down';
   const log = records.map(({ id }, index) => `${names[id]}${index < storedEnd ? '' : '?'}`);
   const verified = `verified ${core.verifiedEpoch}`;
-  return `${role} log ${log.join(' ')} watermark ${core.watermark} ${verified}`;
+  return `${role} log ${log.join(' ')} watermark ${core.highWatermark} ${verified}`;
 }
 
 function node(word: string): NodeId {

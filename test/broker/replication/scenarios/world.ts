@@ -62,7 +62,7 @@ export function flush(world: World, node: NodeId, count = Infinity): void {
   if (broker.truncation !== undefined) return;
   broker.storedEnd = Math.min(broker.records.length, broker.storedEnd + count);
   const { truncations } = broker.core.log;
-  feed(world, node, { kind: 'stored', end: offset(broker.storedEnd), truncations });
+  feed(world, node, { kind: 'stored', storedEnd: offset(broker.storedEnd), truncations });
 }
 
 /** Finishes the truncation in flight, if any. */
@@ -95,13 +95,17 @@ export function copy(world: World, from: NodeId, to: NodeId): boolean {
   if (progress?.phase !== 'started' || progress.brokerEpoch !== follower.core.brokerEpoch) {
     return false;
   }
-  const base = follower.core.log.end;
+  const base = follower.core.log.logEndOffset;
   const record = leader.records[base];
-  const history = record === undefined ? undefined : leader.core.log.history;
+  const history = record === undefined ? undefined : leader.core.log.epochs;
   const epochs = history?.filter((entry): entry is EpochStart => entry.startOffset === base) ?? [];
   const endOffset = record === undefined ? base : offset(base + 1);
   const { stream } = progress;
-  const stamps = { stream, leaderEpoch: leader.core.role.epoch, watermark: leader.core.watermark };
+  const stamps = {
+    stream,
+    leaderEpoch: leader.core.role.epoch,
+    highWatermark: leader.core.highWatermark,
+  };
   feed(world, to, { kind: 'replicated', ...stamps, baseOffset: base, endOffset, epochs }, record);
   return true;
 }
@@ -270,10 +274,10 @@ function recoverCore(
   return createPartition({
     self: disk.node,
     brokerEpoch: brokerEpoch(controller.registered.get(disk.node) ?? 0),
-    logStart: offset(0),
-    logEnd: offset(disk.records.length),
-    history,
-    watermark: offset(0),
+    logStartOffset: offset(0),
+    logEndOffset: offset(disk.records.length),
+    epochs: history,
+    highWatermark: offset(0),
     verifiedEpoch: leaderEpoch(disk.verifiedEpoch),
     // A broker learns that it is suspect from its committed registration (rule mark-suspects-first).
     isSuspect:

@@ -35,8 +35,8 @@ export function createFeed(
   const subscribers: LogSubscriber[] = [];
   const replicas = lengths.map((_, partition) => {
     const log = {
-      startOffset: offset(0),
-      get endOffset() {
+      logStartOffset: offset(0),
+      get logEndOffset() {
         return offset(ends[partition] ?? 0);
       },
       isInMemory: () => !isOnDisk(partition),
@@ -90,8 +90,8 @@ export function createFeed(
       kind: 'start',
       from: offset(0),
       epochStart: offset(0),
-      watermark: offset(0),
-      logStart: offset(0),
+      highWatermark: offset(0),
+      logStartOffset: offset(0),
     };
     feed.respondToOpen(replica, {
       kind: 'open-response',

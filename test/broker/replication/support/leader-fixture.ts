@@ -49,7 +49,7 @@ export async function startLeader(
   };
   /** Reports that node 3 has stored everything, which advances the high watermark. */
   const commit = async (): Promise<void> => {
-    report(driver, 3, driver.log.endOffset);
+    report(driver, 3, driver.log.logEndOffset);
     await world.settle();
   };
   await produce();
@@ -61,7 +61,7 @@ export function openFollowers(driver: PartitionDriver): void {
   for (const id of [2, 3])
     driver.step({
       ...{ kind: 'follower-opened', follower: nodeId(id), brokerEpoch: brokerEpoch(id), stream: 1 },
-      ...{ leaderEpoch: leaderEpoch(1), lastEpoch: undefined, logEnd: offset(0) },
+      ...{ leaderEpoch: leaderEpoch(1), lastEpoch: undefined, logEndOffset: offset(0) },
       partitionEpoch: partitionEpoch(1),
     });
 }
@@ -71,13 +71,18 @@ export function report(
   driver: PartitionDriver,
   follower: number,
   end: number,
-  logStart: number = driver.state.log.start,
+  logStartOffset: number = driver.state.log.logStartOffset,
 ): void {
   driver.step({
     kind: 'follower-reported',
     ...{ follower: nodeId(follower), brokerEpoch: brokerEpoch(follower) },
-    ...{ stream: 1, leaderEpoch: leaderEpoch(1), logEnd: offset(end), storedEnd: offset(end) },
-    logStart: offset(logStart),
+    ...{
+      stream: 1,
+      leaderEpoch: leaderEpoch(1),
+      logEndOffset: offset(end),
+      storedEnd: offset(end),
+    },
+    logStartOffset: offset(logStartOffset),
   });
 }
 
@@ -86,7 +91,7 @@ type Accept = Parameters<LinkEndpoint['accept']>[1];
 interface OpenOptions {
   readonly incarnation: number;
   readonly stream: number;
-  readonly logEnd: number;
+  readonly logEndOffset: number;
   /** The leader epoch that the follower expects. Defaults to 1. */
   readonly epoch?: number;
 }
@@ -122,10 +127,10 @@ export async function startLeaderWithLinks(limits: Partial<LogLimits> = {}) {
       const header = FollowerFrame.encode({ open: [], reports: [], close: [], ...frame });
       handlers.onFrame(Buffer.concat(header), Buffer.alloc(0));
     };
-    /** Opens slot 1 for a log that has records of epoch 1 up to `logEnd`. */
-    const open = ({ incarnation, stream, logEnd, epoch = 1 }: OpenOptions): void => {
-      const lastEpoch = logEnd === 0 ? undefined : leaderEpoch(1);
-      const end = { stream, lastEpoch, logEnd: offset(logEnd) };
+    /** Opens slot 1 for a log that has records of epoch 1 up to `logEndOffset`. */
+    const open = ({ incarnation, stream, logEndOffset, epoch = 1 }: OpenOptions): void => {
+      const lastEpoch = logEndOffset === 0 ? undefined : leaderEpoch(1);
+      const end = { stream, lastEpoch, logEnd: offset(logEndOffset) };
       const epochs = { leaderEpoch: leaderEpoch(epoch), brokerEpoch: brokerEpoch(incarnation) };
       sendFrame({
         open: [

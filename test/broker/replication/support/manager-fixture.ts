@@ -78,15 +78,20 @@ export async function startManagedLeader() {
     await world.settle();
     const follower = nodeId(3);
     const incarnation = empty.brokers.get(follower)?.brokerEpoch ?? brokerEpoch(0);
-    const logEnd = driver.log.endOffset;
-    const stream = { follower, brokerEpoch: incarnation, stream: 1, leaderEpoch, logEnd };
+    const logEndOffset = driver.log.logEndOffset;
+    const stream = { follower, brokerEpoch: incarnation, stream: 1, leaderEpoch, logEndOffset };
     driver.step({
       kind: 'follower-opened',
       ...stream,
       lastEpoch: undefined,
       partitionEpoch: partitionEpoch(1),
     });
-    driver.step({ kind: 'follower-reported', ...stream, storedEnd: logEnd, logStart: offset(0) });
+    driver.step({
+      kind: 'follower-reported',
+      ...stream,
+      storedEnd: logEndOffset,
+      logStartOffset: offset(0),
+    });
     driver.step({ kind: 'transfer', successor: follower, deadlineMs: driver.nowMs + 1_000 });
   };
   return { world, manager, driver, leaderEpoch, stall, transfer };

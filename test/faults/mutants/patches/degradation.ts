@@ -257,7 +257,7 @@ export const degradationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/follower/replica-receiver.ts',
-        find: 'this.#followLogStart(slot, response.logStart);',
+        find: 'this.#followLogStart(slot, response.logStartOffset);',
         replace: ';',
       },
     ],

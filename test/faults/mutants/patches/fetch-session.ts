@@ -109,8 +109,8 @@ export const fetchSessionMutants: readonly Mutant[] = [
     'A replica does not report a new log start offset.',
     [
       'broker/replication/partition-driver.ts',
-      'offset: this.log.startOffset }); this.#notifyFollowers(); this.#notifyListeners();',
-      'offset: this.log.startOffset }); this.#notifyFollowers();',
+      'offset: this.log.logStartOffset }); this.#notifyFollowers(); this.#notifyListeners();',
+      'offset: this.log.logStartOffset }); this.#notifyFollowers();',
     ],
   ),
   mutant(

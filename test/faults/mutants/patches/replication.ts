@@ -40,7 +40,7 @@ export const replicationMutants: readonly Mutant[] = [
         file: 'broker/replication/core/roles.ts',
         find: 'brokerEpoch: state.brokerEpoch, verifiedEpoch: state.verifiedEpoch',
         replace: `brokerEpoch: state.brokerEpoch, verifiedEpoch:
-          state.log.history.findLast((entry) => entry.startOffset < state.log.stored)?.epoch
+          state.log.epochs.findLast((entry) => entry.startOffset < state.log.storedEnd)?.epoch
           ?? state.verifiedEpoch`,
       },
     ],
@@ -52,7 +52,7 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/verified-epoch.ts',
-        find: 'if (state.log.stored < epochStart) return;',
+        find: 'if (state.log.storedEnd < epochStart) return;',
         replace: '',
       },
     ],
@@ -64,8 +64,8 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/follower.ts',
-        find: 'isVerified ? log.stored : undefined',
-        replace: 'log.stored',
+        find: 'isVerified ? log.storedEnd : undefined',
+        replace: 'log.storedEnd',
       },
       {
         file: 'broker/replication/core/progress.ts',
@@ -74,8 +74,8 @@ export const replicationMutants: readonly Mutant[] = [
       },
       {
         file: 'broker/replication/core/watermark.ts',
-        find: 'isVerified ? state.log.stored : undefined',
-        replace: 'state.log.stored',
+        find: 'isVerified ? state.log.storedEnd : undefined',
+        replace: 'state.log.storedEnd',
       },
     ],
   },
@@ -173,7 +173,7 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/joining.ts',
-        find: 'requiredEnd = Math.max(state.watermark, leader.epochStart)',
+        find: 'requiredEnd = Math.max(state.highWatermark, leader.epochStart)',
         replace: 'requiredEnd = 0',
       },
     ],
@@ -209,8 +209,8 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/watermark.ts',
-        find: 'reached <= state.watermark',
-        replace: 'reached === state.watermark',
+        find: 'reached <= state.highWatermark',
+        replace: 'reached === state.highWatermark',
       },
     ],
   },
@@ -354,7 +354,7 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/follower.ts',
-        find: 'point < watermark && !mayHaveMissedLoss(state, role)',
+        find: 'point < highWatermark && !mayHaveMissedLoss(state, role)',
         replace: 'false',
       },
     ],
@@ -400,8 +400,8 @@ export const replicationMutants: readonly Mutant[] = [
       },
       {
         file: 'broker/replication/core/lag.ts',
-        find: "progress.phase !== 'closed' && (progress.storedEnd ?? -1) >= state.log.end) return 0;",
-        replace: '(progress.storedEnd ?? -1) >= state.log.end) return 0;',
+        find: "progress.phase !== 'closed' && (progress.storedEnd ?? -1) >= state.log.logEndOffset) return 0;",
+        replace: '(progress.storedEnd ?? -1) >= state.log.logEndOffset) return 0;',
       },
     ],
   },
@@ -425,8 +425,8 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/leadership-transfer.ts',
-        find: 'Math.max(watermark, leader.semiSync.acknowledgedEnd, leader.soloAckEnd)',
-        replace: 'watermark',
+        find: 'Math.max(highWatermark, leader.semiSync.acknowledgedEnd, leader.soloAckEnd)',
+        replace: 'highWatermark',
       },
     ],
   },
@@ -437,8 +437,8 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/reading.ts',
-        find: 'isStale ? undefined : state.watermark',
-        replace: 'state.watermark',
+        find: 'isStale ? undefined : state.highWatermark',
+        replace: 'state.highWatermark',
       },
     ],
   },
@@ -449,8 +449,8 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/reading.ts',
-        find: 'offset(Math.min(watermark, request.lastStableOffset ?? Infinity))',
-        replace: 'log.end',
+        find: 'offset(Math.min(highWatermark, request.lastStableOffset ?? Infinity))',
+        replace: 'log.logEndOffset',
       },
     ],
   },
@@ -473,7 +473,7 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/reading.ts',
-        find: 'request.token.offset > watermark',
+        find: 'request.token.offset > highWatermark',
         replace: 'false',
       },
     ],

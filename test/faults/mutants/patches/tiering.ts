@@ -55,7 +55,9 @@ export const tieringMutants: readonly Mutant[] = [
     name: 'tiering/restart-without-copy',
     rule: 'chosen-history-is-complete',
     breaks: 'A leader whose log contradicts the bucket discards it without a copy.',
-    patches: [{ file: roles, find: 'if (log.end > log.start)', replace: 'if (false)' }],
+    patches: [
+      { file: roles, find: 'if (log.logEndOffset > log.logStartOffset)', replace: 'if (false)' },
+    ],
   },
   {
     name: 'tiering/keep-orphans',

@@ -106,7 +106,8 @@ export class TransactionWorkload {
     return this.#stage.cluster.nodes
       .flatMap((node) => [...node.replicas])
       .every(
-        ({ log, lastStableOffset }) => !log.hasTransactions || lastStableOffset === log.endOffset,
+        ({ log, lastStableOffset }) =>
+          !log.hasTransactions || lastStableOffset === log.logEndOffset,
       );
   }
 
