@@ -90,15 +90,19 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
   const admission = new Admission(options);
   const inspector = new BatchInspector(options.clock, options.inspectionWorker);
   const dependencies = { ...options, admission, inspector, prover: new LeadershipProver(options) };
-  const produce = new ProduceApi(dependencies);
   const fetch = new FetchApi(dependencies);
   const transactions = new TransactionApi(dependencies);
-  produce.addCheck(({ hosted: { topic } }) => refuseIfClosed(topic.name, topic.guardLock));
-  produce.addCheck((candidate) => transactions.checkAppend(candidate));
-  produce.setAckCheck((candidate) => transactions.checkAck(candidate));
   const offsets = new OffsetsApi(dependencies);
   const guards = new GuardVerifier(dependencies);
-  produce.addCheck((candidate) => guards.check(candidate));
+  const produce = new ProduceApi({
+    ...dependencies,
+    appendChecks: [
+      ({ hosted: { topic } }) => refuseIfClosed(topic.name, topic.guardLock),
+      (candidate) => transactions.checkAppend(candidate),
+      (candidate) => guards.check(candidate),
+    ],
+    ackCheck: (candidate) => transactions.checkAck(candidate),
+  });
   const admin = new AdminApi(dependencies);
   const plain = new PlainRecordsApi({ ...dependencies, produce, fetch });
   const logs = brokerQueueLogs({ ...dependencies, fetch, offsets, plain });

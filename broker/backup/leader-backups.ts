@@ -103,9 +103,9 @@ export class LeaderBackups {
 
   /** The end is the log's own, because `leader` and `semi-sync` acknowledge above the high watermark. */
   async #readBounds(request: ReadLogBoundsRequest): Promise<ReadLogBoundsResponse> {
-    await this.#lead(request).replica.log.remote?.refresh();
+    await this.#lead(request).replica.reader.remote?.refresh();
     const { replica } = this.#lead(request, request.leaderEpoch);
-    return { startOffset: replica.logStartOffset, endOffset: replica.logEndOffset };
+    return { startOffset: replica.reader.logStartOffset, endOffset: replica.logEndOffset };
   }
 
   async #copyState(request: CopyShardRequest): Promise<{ readonly page: string }> {
@@ -140,13 +140,13 @@ export class LeaderBackups {
         'its new leader lacks records that the point needs',
       );
     const wait = { clock, deadlineMs: clock.now() + longPollMs };
-    const isStable = (): boolean => replica.lastStableOffset >= request.endOffset;
+    const isStable = (): boolean => replica.reader.lastStableOffset >= request.endOffset;
     await waitUntil(() => isStable() || !replica.isLeader, {
       ...wait,
-      subscribe: (wake) => replica.onceChanged(wake),
+      subscribe: (wake) => replica.reader.onceChanged(wake),
     });
     if (!isStable()) return { waitingFor: describeInstability(replica, request.endOffset) };
-    const { remote } = replica.log;
+    const { remote } = replica.reader;
     const stored = await (remote === undefined
       ? this.#copy(led, request, ownership, wait)
       : upload(remote, request, wait));
@@ -228,11 +228,11 @@ async function upload(
 /** Says why the last stable offset is below `end`, or throws if that is unlikely to pass by itself. */
 function describeInstability(replica: Partition, end: Offset): string {
   if (!replica.isLeader) throw new HighwaterError('NOT_LEADER', 'its leader has changed');
-  if (replica.isUnderMinIsr)
+  if (replica.status.isUnderMinIsr)
     throw new HighwaterError('NOT_ENOUGH_REPLICAS', 'it is below min.insync.replicas');
   return replica.highWatermark < end
     ? 'its followers'
-    : `the transaction at offset ${replica.lastStableOffset}`;
+    : `the transaction at offset ${replica.reader.lastStableOffset}`;
 }
 
 /** Takes references to a coordinator's offsets, and converts them in slices. */

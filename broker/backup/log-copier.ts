@@ -64,14 +64,14 @@ export class LogCopier {
     this.#context = context;
     this.#replica = replica;
     this.#leadership = leadership;
-    this.#truncationCount = replica.truncations;
+    this.#truncationCount = replica.reader.truncations;
   }
 
   /** Brings a copy up to the last stable offset. Make one call at a time. */
   async copy(request: StoreLogRequest): Promise<StoredRange> {
     const known = await this.#choose(request);
     // An earlier leader may have compacted records before this replica fetched them.
-    const cleanedTo = known === this.#current ? this.#replica.log.cleanedTo : Infinity;
+    const cleanedTo = known === this.#current ? this.#replica.log.rewriter.cleanedTo : Infinity;
     // After a failure, the index may have been written or not.
     this.#current = undefined;
     const isNamed = known?.stored.name === request.previous;
@@ -93,7 +93,7 @@ export class LogCopier {
   /** At shutdown: appends the last committed records, although the replica may have stopped leading. */
   async copyTail(): Promise<void> {
     const current = this.#current;
-    if (current === undefined || this.#replica.truncations !== this.#truncationCount) return;
+    if (current === undefined || this.#replica.reader.truncations !== this.#truncationCount) return;
     this.#isFinal = true;
     await this.#context.slots.small.run(() => this.#extend(current));
   }
@@ -170,7 +170,7 @@ export class LogCopier {
   }
 
   #nextOffset({ value }: OpenCopy): Offset {
-    return offset(Math.max(value.endOffset, this.#replica.logStartOffset));
+    return offset(Math.max(value.endOffset, this.#replica.reader.logStartOffset));
   }
 
   /**
@@ -184,7 +184,8 @@ export class LogCopier {
     for (let next = from; !isAtEnd;) {
       if (lane.mustYield(readMicros)) await lane.yield();
       const upTo = this.#stableEnd();
-      const read = await this.#replica.log.borrow(next, {
+      const read = await this.#replica.reader.read({
+        from: next,
         maxBytes: readBytes,
         upTo,
         isCommitted: true,
@@ -200,14 +201,14 @@ export class LogCopier {
   }
 
   #describeLog(): Omit<CopiedLog, 'cleanedTo'> {
-    const { topicId, partition, logStartOffset, log } = this.#replica;
+    const { topicId, partition, reader, log } = this.#replica;
     const image = this.#context.image();
     return {
       leaderEpoch: this.#leadership.epoch,
       uncleanEpoch: partitionOf(image, topicId, partition)?.uncleanEpoch ?? 0,
-      startOffset: logStartOffset,
+      startOffset: reader.logStartOffset,
       stableEnd: this.#stableEnd(),
-      bytes: log.bytes,
+      bytes: log.files.bytes,
       deleteRetentionMs: image.topics.get(topicId)?.settings.deleteRetentionMs ?? 0,
       backupRetentionMs: this.#context.retentionMs,
     };
@@ -215,9 +216,10 @@ export class LogCopier {
 
   /** Throws while the end is unknown. */
   #stableEnd(): Offset {
-    const { leadership, isHighWatermarkCurrent, log, lastStableOffset } = this.#replica;
-    const isLeading = leadership === this.#leadership && isHighWatermarkCurrent;
-    if ((isLeading || this.#isFinal) && log.lastStableOffset !== undefined) return lastStableOffset;
+    const { leadership, reader, log } = this.#replica;
+    const isLeading = leadership === this.#leadership && reader.isHighWatermarkCurrent;
+    if ((isLeading || this.#isFinal) && log.transactions.lastStableOffset !== undefined)
+      return reader.lastStableOffset;
     throw new HighwaterError('NOT_LEADER', 'the partition is changing its leader');
   }
 }

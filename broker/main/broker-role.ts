@@ -136,7 +136,7 @@ export class BrokerRole {
         openReplicas: (...start) => this.#openReplicas(...start),
         updateReplicas: (image) => this.#replicaManager?.apply(image),
         hasCopiedBacklog: ({ topicId, partition }) =>
-          this.#replicaManager?.find(topicId, partition)?.hasCopiedBacklog === true,
+          this.#replicaManager?.find(topicId, partition)?.status.hasCopiedBacklog === true,
         onLease: (isHeld) => this.#replicaManager?.leaseChanged(isHeld),
         onActiveController: () => this.#controllerChannel.activeChanged(),
         onChange: () => this.metadata.notify(),

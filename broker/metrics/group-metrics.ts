@@ -147,7 +147,7 @@ function* listPositions(node: NodeView, image: MetadataImage): Steps<Positions> 
       const topic = image.topics.get(topicId);
       if (topic === undefined) continue;
       const replica = node.replica(topicId, partition);
-      const isLocal = replica?.isInIsr === true && replica.isHighWatermarkCurrent;
+      const isLocal = replica?.status.isInIsr === true && replica.reader.isHighWatermarkCurrent;
       const source = isLocal ? node.nodeId : topic.partitions.get(partition)?.leader;
       rows.push({
         topicId,

@@ -55,7 +55,7 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   registry.gauge(
     'highwater_partitions_semi_sync_degraded',
     'Partitions led by this node where acks=semi-sync currently falls back to acks=leader.',
-    () => [...node.replicas()].filter((replica) => replica.isFallingBack).length,
+    () => [...node.replicas()].filter((replica) => replica.status.isFallingBack).length,
   );
   addReplicationMetrics(registry, node);
   addDiskGauges(registry, node);

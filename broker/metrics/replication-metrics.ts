@@ -3,8 +3,9 @@
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { type FollowerLag, LagMeter, maxMeasuredLogs } from '../replication/lag-measurement.ts';
+import { LagMeter, maxMeasuredLogs } from '../replication/lag-measurement.ts';
 import type { Partition } from '../replication/partition.ts';
+import type { FollowerLag } from '../replication/replica-status.ts';
 import type { NodeView } from './node-view.ts';
 import type { Labels, MetricsRegistry, Sample } from './registry.ts';
 
@@ -81,7 +82,7 @@ function ledPartitions(view: NodeView): LedPartition[] {
   return led.map((replica) => {
     const topic = view.image()?.topics.get(replica.topicId)?.name ?? replica.topicId;
     const { partition } = replica;
-    const lags = replica
+    const lags = replica.status
       .followerLags()
       .map((lag) => Object.assign({ labels: { topic, partition, follower: lag.nodeId } }, lag));
     return { replica, lags };
@@ -125,9 +126,9 @@ async function measureLagBytes(
 function queueSamples(view: NodeView): Sample[] {
   let store = 0;
   let followers = 0;
-  for (const { log, inFlightBytes } of view.replicas()) {
-    store += log.unstoredBytes;
-    followers += inFlightBytes;
+  for (const { log, subscribers } of view.replicas()) {
+    store += log.capacity.unstoredBytes;
+    followers += subscribers.inFlightBytes;
   }
   const readers = view.traffic.unsentBytes;
   return Object.entries({ store, followers, readers }).map(([stage, bytes]) => [{ stage }, bytes]);

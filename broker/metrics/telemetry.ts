@@ -159,12 +159,12 @@ function offsetsByTopic(node: NodeView): TopicTelemetry[] {
     const epoch = replica.leadership?.epoch;
     topic.partitions.push(partition);
     topic.leading.push(epoch === undefined ? 0 : epoch + 1);
-    topic.logStarts.push(replica.logStartOffset);
+    topic.logStarts.push(replica.reader.logStartOffset);
     topic.logEnds.push(replica.logEndOffset);
-    topic.storedEnds.push(replica.storedEnd);
+    topic.storedEnds.push(replica.status.storedEnd);
     topic.watermarks.push(replica.highWatermark);
-    topic.sizes.push(replica.log.bytes);
-    const remoteBytes = replica.isLeader ? replica.log.remote?.bytes : undefined;
+    topic.sizes.push(replica.log.files.bytes);
+    const remoteBytes = replica.isLeader ? replica.reader.remote?.bytes : undefined;
     if (remoteBytes !== undefined) topic.remoteBytes = (topic.remoteBytes ?? 0) + remoteBytes;
   }
   return [...topics.values()];

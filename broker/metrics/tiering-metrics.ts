@@ -62,12 +62,12 @@ export function addTieringMetrics(registry: MetricsRegistry, node: NodeView): vo
 
 function totalsByTopic(node: NodeView): Map<string, TopicTotals> {
   const topics = new Map<string, TopicTotals>();
-  for (const { topicId, log } of node.replicas()) {
-    const status = log.remote?.uploadStatus;
+  for (const { topicId, reader } of node.replicas()) {
+    const status = reader.remote?.uploadStatus;
     if (status === undefined) continue;
     const name = node.image()?.topics.get(topicId)?.name ?? topicId;
     const totals = topics.getOrInsert(name, { bytes: 0, lagRecords: 0, lagSeconds: 0, failing: 0 });
-    totals.bytes += log.remote?.bytes ?? 0;
+    totals.bytes += reader.remote?.bytes ?? 0;
     totals.lagRecords += status.lagRecords;
     totals.lagSeconds = Math.max(totals.lagSeconds, status.lagMs / 1_000);
     if (status.problem !== undefined) totals.failing++;

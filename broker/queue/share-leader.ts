@@ -129,10 +129,11 @@ export class ShareLeader {
     const log = options.logs.open(queue.name, signal);
     this.id = { queueId: queue.queueId, topicId, partition };
     this.ref = { topicId, topic, partition };
-    const remoteEnd = () => (replica.log.remote === undefined ? 0 : replica.localStartOffset);
+    const remoteEnd = () =>
+      replica.reader.remote === undefined ? 0 : replica.reader.localStartOffset;
     // After a change to `read_committed`, records of open transactions may already have been scanned.
     const readsUncommitted = (at: Offset) =>
-      this.#queue.settings.readUncommitted || at >= replica.lastStableOffset;
+      this.#queue.settings.readUncommitted || at >= replica.reader.lastStableOffset;
     this.source = new RecordSource(this.ref, {
       clock,
       cache,
@@ -264,12 +265,14 @@ export class ShareLeader {
 
   /** The offsets that the queue may read. */
   get readable(): { readonly start: Offset; readonly end: Offset } {
-    return { start: this.#replica.logStartOffset, end: this.#endOffset };
+    return { start: this.#replica.reader.logStartOffset, end: this.#endOffset };
   }
 
   get #endOffset(): Offset {
     const replica = this.#replica;
-    return this.#queue.settings.readUncommitted ? replica.highWatermark : replica.lastStableOffset;
+    return this.#queue.settings.readUncommitted
+      ? replica.highWatermark
+      : replica.reader.lastStableOffset;
   }
 
   /** Calls `offer` whenever there are records or a failure. Returns a function that unsubscribes. */
@@ -306,7 +309,7 @@ export class ShareLeader {
   async measureAge(): Promise<void> {
     const start = this.#share?.startOffset;
     if (start === undefined || start === this.#oldest?.offset) return;
-    const isReadable = start >= this.#replica.logStartOffset && start < this.#endOffset;
+    const isReadable = start >= this.#replica.reader.logStartOffset && start < this.#endOffset;
     this.#oldest = isReadable
       ? { offset: start, timestampMs: await this.source.timestampFrom(start) }
       : undefined;
@@ -362,7 +365,7 @@ export class ShareLeader {
     const stored = await this.#findPosition();
     // After an unclean election, the offsets beyond the end of that epoch hold different records.
     const epochEnd =
-      stored.scanEpoch === 0 ? undefined : this.#replica.endOfEpoch(stored.scanEpoch);
+      stored.scanEpoch === 0 ? undefined : this.#replica.reader.endOfEpoch(stored.scanEpoch);
     const scanOffset = offset(Math.min(stored.scanOffset, epochEnd?.offset ?? stored.scanOffset));
     const share = new SharePartition(scanOffset, this.#policy(), this.#now());
     const lane = schedulerOf(clock).background;
@@ -380,11 +383,11 @@ export class ShareLeader {
   async #findPosition(): Promise<SharePosition> {
     const { clock } = this.#options;
     const replica = this.#replica;
-    await waitUntil(() => replica.isHighWatermarkCurrent || !replica.isLeader, {
+    await waitUntil(() => replica.reader.isHighWatermarkCurrent || !replica.isLeader, {
       clock,
       deadlineMs: clock.now() + 2 * queueCallTimeoutMs,
       signal: this.#closed.signal,
-      subscribe: (wake) => replica.onceChanged(wake),
+      subscribe: (wake) => replica.reader.onceChanged(wake),
     });
     const latest = await this.#log.findOffset(this.id, 'latest');
     const from = startInTopic(this.#queue, this.ref);
@@ -433,7 +436,7 @@ export class ShareLeader {
     if (this.#shouldScan(share)) this.#start('scan', () => this.#scan(share));
     if (share.wakeAtMs < this.#options.clock.now() + maxTimerMs)
       this.#timer.arm(Math.ceil(share.wakeAtMs) + 1);
-    this.#unwatchReplica ??= this.#replica.onceChanged(() => {
+    this.#unwatchReplica ??= this.#replica.reader.onceChanged(() => {
       this.#unwatchReplica = undefined;
       this.#scheduleStep();
     });
@@ -442,7 +445,7 @@ export class ShareLeader {
   #advance(share: SharePartition): void {
     share.advance(this.#now(), this.#policy());
     share.setReadableFrom(this.source.readableFrom);
-    const dropped = share.dropBelow(this.#replica.logStartOffset);
+    const dropped = share.dropBelow(this.#replica.reader.logStartOffset);
     if (dropped !== undefined) this.#options.onDropped(this, dropped);
   }
 
@@ -517,7 +520,7 @@ export class ShareLeader {
   #positionAt(at: Offset): SharePosition {
     const epoch =
       at > 0 && at <= this.#replica.highWatermark
-        ? this.#replica.epochAt(offset(at - 1))
+        ? this.#replica.reader.epochAt(offset(at - 1))
         : undefined;
     return { startOffset: at, scanOffset: at, scanEpoch: epoch ?? leaderEpoch(0), deadCount: 0 };
   }

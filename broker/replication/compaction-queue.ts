@@ -90,7 +90,8 @@ export class CompactionQueue {
     const entry = this.#entries.getOrInsert(logName(driver), fresh);
     entry.driver = driver;
     if (entry.isScheduled) return;
-    const isSmall = driver.log.bytes <= smallLogSeconds * logs.limits.compactionBytesPerSecond;
+    const isSmall =
+      driver.log.files.bytes <= smallLogSeconds * logs.limits.compactionBytesPerSecond;
     this.#schedule(entry, isSmall ? this.#small : this.#large);
   }
 
@@ -142,7 +143,7 @@ export class CompactionQueue {
         throttle: this.#throttle,
         maxMapBytes: track.maxMapBytes,
         mayDropTombstones: isFullyReplicated(driver),
-        hold: driver.queueHold,
+        hold: driver.retention.queueHold,
       });
       if (report === undefined || report.kind === 'nothing-due') return 'finished';
       return this.#record(driver, report);
@@ -174,7 +175,7 @@ export class CompactionQueue {
     this.#warnBlocked(driver, { outcome, ...damage });
     // Request a scrub as a reader would. Otherwise every compaction would stop at the same place.
     if (damage !== undefined)
-      driver.log.corruptFiles.record(
+      driver.corruptFiles.record(
         new HighwaterError('CORRUPT_LOG', damage.reason, { details: damage }),
       );
     return 'blocked';

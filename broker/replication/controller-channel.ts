@@ -30,7 +30,6 @@ import {
   requestTimeoutMs,
 } from './leader/proposal-queue.ts';
 import type { Replica } from './replica.ts';
-import type { ReplicaLog } from './replica-log.ts';
 
 /** How long a proposal waits for the lag in bytes, which only goes into the event journal. */
 const lagTimeoutMs = 50;
@@ -106,8 +105,10 @@ export class ControllerChannel {
     const { topicId, partition, log } = replica;
     // A proposal from before a repair may have put this replica in the ISR, which clears
     // `isSuspect` in the core. The damage marker stays until the log is really refilled.
-    const suspect = report.isSuspect || log.isDamaged;
-    const { verifiedEpoch, storedEnd } = log.isDamaged ? intactPosition(log, report) : report;
+    const suspect = report.isSuspect || log.integrity.isDamaged;
+    const { verifiedEpoch, storedEnd } = log.integrity.isDamaged
+      ? intactPosition(replica, report)
+      : report;
     // Only unclean elections compare the epoch of the last record.
     const last = log.epochs.findLast(({ startOffset }) => startOffset < storedEnd);
     const isRepeated = this.#openElections.get(replica) === leaderEpoch;
@@ -121,7 +122,7 @@ export class ControllerChannel {
       lastEpochStart: last?.startOffset,
       logStart: log.logStartOffset,
       suspect,
-      repairing: log.isRepairing || undefined,
+      repairing: log.integrity.isRepairing || undefined,
     });
     this.#openElections.set(replica, leaderEpoch);
     this.#schedule();
@@ -230,8 +231,11 @@ type LogPosition = Pick<SendElectionReport, 'verifiedEpoch' | 'storedEnd'>;
  * Limits a damaged replica's election report to the intact part of its log (rules elections-compare-logs
  * and replica-eligibility).
  */
-function intactPosition(log: ReplicaLog, { verifiedEpoch, storedEnd }: LogPosition): LogPosition {
-  const end = offset(Math.min(storedEnd, log.intactEnd));
+function intactPosition(
+  { log, intactEnd }: Replica,
+  { verifiedEpoch, storedEnd }: LogPosition,
+): LogPosition {
+  const end = offset(Math.min(storedEnd, intactEnd));
   // An epoch whose start is lost is no longer verified, or this remnant would beat a longer log.
   const reached = epochAt(log.epochs, end) ?? leaderEpoch(0);
   return { verifiedEpoch: reached < verifiedEpoch ? reached : verifiedEpoch, storedEnd: end };

@@ -15,11 +15,10 @@ import { type LeaderEpoch, leaderEpoch } from '../../proto/model/offset.ts';
 import { logName } from '../storage/log-key.ts';
 import type { PartitionState } from './core/state.ts';
 import type { InheritedState } from './partition-driver.ts';
-import type { ReplicaLog } from './replica-log.ts';
 
 interface ClosedReplica extends TopicIdPartition {
   readonly state: Pick<PartitionState, 'streams' | 'forfeitedEpoch'>;
-  readonly log: Pick<ReplicaLog, 'pendingChanges'>;
+  readonly changes: { readonly pending: Promise<unknown> | undefined };
 }
 
 export class FormerReplicas {
@@ -34,16 +33,16 @@ export class FormerReplicas {
     this.#onChanged = onChanged;
   }
 
-  add({ topicId, partition, state, log }: ClosedReplica): void {
+  add({ topicId, partition, state, changes }: ClosedReplica): void {
     const key = { topicId, partition };
     this.#streams = Math.max(this.#streams, state.streams);
     if (state.forfeitedEpoch >= 0)
       this.#forfeited.set(logName(key), leaderEpoch(state.forfeitedEpoch));
-    const { pendingChanges } = log;
-    if (pendingChanges === undefined) return;
+    const { pending } = changes;
+    if (pending === undefined) return;
     this.#changing.add(logName(key));
     // The replica that started the change reports any failure.
-    void pendingChanges.then(() => {
+    void pending.then(() => {
       this.#changing.delete(logName(key));
       this.#onChanged([key]);
     });

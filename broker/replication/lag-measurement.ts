@@ -9,90 +9,9 @@
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { behindSinceMs } from './core/lag.ts';
-import type { PartitionState } from './core/state.ts';
-import type { Additions } from './replica.ts';
-import type { ReplicaLog } from './replica-log.ts';
+import type { PartitionLog } from '../storage/log/partition-log.ts';
 
-export interface ReplicaProgress {
-  readonly nodeId: NodeId;
-  readonly logEndOffset: Offset;
-  readonly storedEnd: Offset;
-  readonly highWatermark: Offset;
-  /** 0 for a replica that has stored everything; otherwise undefined until it is measured. */
-  readonly lagBytes?: number | undefined;
-  readonly lagMs: number;
-}
-
-export interface FollowerLag {
-  readonly nodeId: NodeId;
-  /** The first offset that the follower has not stored. */
-  readonly from: Offset;
-  readonly records: number;
-  readonly ms: number;
-}
-
-/** Returns the replica's own row and, on a leader, one for each follower that opened a stream. */
-export function replicaProgress(
-  state: PartitionState,
-  nowMs: number,
-  leaderSinceMs: number,
-): ReplicaProgress[] {
-  const { role, log, highWatermark } = state;
-  const own = {
-    nodeId: state.self,
-    logEndOffset: log.logEndOffset,
-    storedEnd: log.storedEnd,
-    highWatermark,
-    lagBytes: 0,
-    lagMs: 0,
-  };
-  if (role.kind !== 'leader') return [own];
-  const followers = Array.from(role.followers, ([nodeId, progress]) => {
-    const sinceMs = Math.max(leaderSinceMs, behindSinceMs(state, progress) ?? nowMs);
-    // The stored end counts only from the start of the epoch. Until then, show the log end.
-    const storedEnd = progress.storedEnd ?? progress.logEndOffset;
-    return {
-      nodeId,
-      logEndOffset: progress.logEndOffset,
-      storedEnd,
-      highWatermark,
-      lagBytes: storedEnd < log.logEndOffset ? undefined : 0,
-      lagMs: Math.round(nowMs - sinceMs),
-    };
-  });
-  return [own, ...followers];
-}
-
-/**
- * Returns the lag of every assigned follower. A follower that never opened a stream, such as a
- * crashed former leader, lacks at least everything written in this epoch.
- */
-export function followerLags(
-  state: PartitionState,
-  nowMs: number,
-  leaderSinceMs: number,
-  additions: Additions | undefined,
-): FollowerLag[] {
-  const { role, log, metadata, self } = state;
-  if (role.kind !== 'leader') return [];
-  const rows = replicaProgress(state, nowMs, leaderSinceMs);
-  const followers = (metadata?.replicas ?? []).filter(({ nodeId }) => nodeId !== self);
-  return followers.map(({ nodeId }) => {
-    const row = rows.find((candidate) => candidate.nodeId === nodeId);
-    const end = row?.storedEnd ?? role.epochStart;
-    const from = end > log.logStartOffset ? end : log.logStartOffset;
-    const knownSinceMs = Math.max(leaderSinceMs, additions?.get(nodeId)?.atMs ?? 0);
-    return {
-      nodeId,
-      from,
-      records: Math.max(0, log.logEndOffset - from),
-      ms: row?.lagMs ?? Math.round(nowMs - knownSinceMs),
-    };
-  });
-}
-
-type MeasurableLog = Pick<ReplicaLog, 'logEndOffset' | 'bytesBetween'>;
+type MeasurableLog = Pick<PartitionLog, 'logEndOffset' | 'bytesBetween'>;
 
 /** Measures each follower's lag in bytes. Omits those whose range is deleted or corrupt. */
 export async function measureLagBytes(

@@ -85,8 +85,7 @@ export class LogMaintenance {
   };
   /** Readers of a corrupt file are stuck, and the regular scrub might reach it only days later. */
   readonly #urgentScrub: Task = {
-    isDue: (driver) =>
-      driver.log.corruptFiles.hasQueued && (!driver.isStopped || hasFailedLog(driver)),
+    isDue: (driver) => driver.corruptFiles.hasQueued && (!driver.isStopped || hasFailedLog(driver)),
     run: (driver) => this.#scrubCorruptFile(driver),
   };
   /** Replicas that get a retention run ahead of the regular pass. */
@@ -218,7 +217,7 @@ export class LogMaintenance {
   /** Returns the unhealthy replicas, after dropping those that recovered or were closed. */
   #unhealthyReplicas(): PartitionDriver[] {
     for (const driver of this.#unhealthy) {
-      const isUnhealthy = hasFailedLog(driver) || driver.log.corruptFiles.hasQueued;
+      const isUnhealthy = hasFailedLog(driver) || driver.corruptFiles.hasQueued;
       if (!isUnhealthy || !this.#isHosted(driver)) this.#unhealthy.delete(driver);
     }
     return [...this.#unhealthy];
@@ -233,8 +232,8 @@ export class LogMaintenance {
   #reopenRecovered(): void {
     for (const driver of this.#unhealthyReplicas()) {
       if (!hasFailedLog(driver)) continue;
-      if (driver.log.corruptFiles.hasQueued && hasRepairSource(driver)) continue;
-      const rejection = driver.log.checkAppend(minReopenBytes);
+      if (driver.corruptFiles.hasQueued && hasRepairSource(driver)) continue;
+      const rejection = driver.log.capacity.checkAppend(minReopenBytes);
       // An election may be waiting for it, and without a leader nothing can be read or deleted.
       const isNeededForElection =
         rejection === 'DISK_FULL' && driver.state.metadata?.leader === undefined;
@@ -248,10 +247,16 @@ export class LogMaintenance {
    */
   #reopenForDeletions(): void {
     for (const driver of this.#unhealthyReplicas()) {
-      const { log, isInIsr } = driver;
-      if (!hasFailedLog(driver) || isInIsr || log.corruptFiles.hasQueued || log.bytes === 0)
+      const { log, status, corruptFiles } = driver;
+      if (
+        !hasFailedLog(driver) ||
+        status.isInIsr ||
+        corruptFiles.hasQueued ||
+        log.files.bytes === 0
+      )
         continue;
-      if (log.checkAppend(minReopenBytes) === 'DISK_FULL') this.#options.onRecoverable(driver);
+      if (log.capacity.checkAppend(minReopenBytes) === 'DISK_FULL')
+        this.#options.onRecoverable(driver);
     }
   }
 
@@ -286,7 +291,7 @@ export class LogMaintenance {
   ): Promise<void> {
     const hadFailed = this.#retentionFailed.has(driver);
     try {
-      await driver.applyRetention();
+      await driver.retention.apply();
       this.#retentionFailed.delete(driver);
     } catch (error) {
       this.#retentionFailed.add(driver);
@@ -297,12 +302,12 @@ export class LogMaintenance {
   /** A replica stopped by a full disk has an intact log, and needs retention to free space. */
   #isWaitingForSpace(driver: PartitionDriver): boolean {
     if (!hasFailedLog(driver) || !this.#isHosted(driver)) return false;
-    const rejection = driver.log.checkAppend(0);
+    const rejection = driver.log.capacity.checkAppend(0);
     return rejection === undefined || rejection === 'DISK_FULL';
   }
 
   async #scrubCorruptFile(driver: PartitionDriver): Promise<void> {
-    const { corruptFiles } = driver.log;
+    const { corruptFiles } = driver;
     const path = corruptFiles.take();
     if (path === undefined) return;
     try {
@@ -318,7 +323,7 @@ export class LogMaintenance {
     const { logs } = this.#options;
     const report = await logs.scrub(driver, throttle, path, (damage) => {
       const isKnown =
-        logs.get(driver)?.damagedRanges.some(({ from }) => from === damage.at) ?? false;
+        logs.get(driver)?.integrity.damagedRanges.some(({ from }) => from === damage.at) ?? false;
       if (!isKnown) this.counts.damagesFound++;
       this.#options.onDamage(driver, damage, isKnown);
     });

@@ -1,18 +1,13 @@
 /** The interface from a replica to tiered storage. `broker/tiering` implements it. */
 import type { Offset } from '../../proto/model/offset.ts';
 import type { WaitOptions } from '../../proto/runtime/wait-until.ts';
+import type { ReadRange } from '../storage/log/log-reader.ts';
 import type { CommittedRead } from '../storage/log/log-transactions.ts';
 import type { UploadedLog } from './core/uploaded-log.ts';
 
-export interface ReadRange {
-  /** At least one batch is returned even if it is larger. */
-  readonly maxBytes: number;
-  /** No batch that begins at or above this is returned. */
-  readonly upTo: Offset;
+export interface ReplicaRange extends ReadRange {
   /** If set, the result lists the aborted transactions, and `upTo` must not exceed the LSO. */
   readonly isCommitted?: boolean;
-  /** Allows a synchronous read from the page cache, whose memory the caller must account for. */
-  readonly mayReadInline?: boolean;
 }
 
 /** A batch's first undeleted offset and its largest timestamp. */
@@ -51,8 +46,8 @@ export interface RemoteTier {
   /** Resolves once the manifest is recent enough for every offset that is no longer local. */
   refresh(): Promise<void>;
   /** Reads from memory, or starts a download and returns a promise as `prepare` does. */
-  tryRead(from: Offset, range: ReadRange): CommittedRead | Promise<void>;
-  read(from: Offset, range: ReadRange): Promise<CommittedRead>;
+  tryRead(range: ReplicaRange): CommittedRead | Promise<void>;
+  read(range: ReplicaRange): Promise<CommittedRead>;
   /** Finds the first batch, from offset `from` on, that has a record at or after `timestamp`. */
   findTimestamp(timestamp: number, from: number): Promise<TimedBatch | undefined>;
   /** On the leader: removes the records below `before` from the manifest. */

@@ -79,7 +79,7 @@ export class ReplicaManager {
   #work: Promise<void> = Promise.resolve();
   readonly #onUnhealthy = (driver: PartitionDriver): void => {
     this.maintenance.markUnhealthy(driver);
-    if (driver.log.isOutdated) this.#enqueue(() => this.#onOutdated(driver));
+    if (driver.log.integrity.isOutdated) this.#enqueue(() => this.#onOutdated(driver));
   };
 
   constructor(options: ReplicaManagerOptions) {
@@ -99,11 +99,9 @@ export class ReplicaManager {
     this.batchRepairs = new BatchRepairs(options, {
       clock: options.node.clock,
       image: () => this.#image,
-      remoteOf: ({ key }) => this.find(key.topicId, key.partition)?.log.remote,
+      remoteOf: ({ key }) => this.find(key.topicId, key.partition)?.reader.remote,
       whileClosed: (log, task) => this.#whileClosed(log.key, task),
       onAttempt: (log, unrepaired) => this.#enqueue(() => this.#afterRepair(log, unrepaired)),
-      onReadError: ({ key }, error) =>
-        this.find(key.topicId, key.partition)?.log.corruptFiles.record(error),
     });
     this.maintenance = new LogMaintenance({
       logs: options.logs,
@@ -240,18 +238,19 @@ export class ReplicaManager {
     if (this.#image === undefined) return;
     driver.step({ kind: 'metadata', metadata: partitionMetadata(this.#image, topic, partition) });
     driver.applyAssignment(partition);
-    const usesTier = topic.settings.isTiered || driver.log.remote !== undefined;
+    const usesTier = topic.settings.isTiered || driver.reader.remote !== undefined;
     if (usesTier && this.#drivers.get(logName(driver)) === driver)
       this.#options.tiers?.update(driver, topic);
     if (this.#repairTracker.isCatchingUp(driver)) return this.#repairTracker.watch(driver);
-    if (!this.#repair.finishIfRestored(driver, partition) || !driver.log.isDamaged) return;
+    if (!this.#repair.finishIfRestored(driver, partition) || !driver.log.integrity.isDamaged)
+      return;
     // The marker is cleared in memory at once, so the next image does not trigger another repair.
-    driver.log.clearDamage().catch((error: unknown) => this.#options.node.fail(error));
+    driver.log.integrity.clearDamage().catch((error: unknown) => this.#options.node.fail(error));
   }
 
   /** Unless the result is `open`, the replica must be closed so that its log can be repaired. */
   #repairVerdict(driver: PartitionDriver, hosted: HostedPartition): RepairVerdict {
-    if (!hosted.topic.settings.compacts && !driver.log.isDamaged) return 'open';
+    if (!hosted.topic.settings.compacts && !driver.log.integrity.isDamaged) return 'open';
     const log = this.#options.logs.get(driver);
     return log === undefined ? 'open' : this.#repair.decide(log, hosted.partition);
   }
@@ -275,7 +274,7 @@ export class ReplicaManager {
     const log = this.#assignment(driver) && this.#options.logs.get(driver);
     if (log === undefined || this.find(topicId, partition) !== driver) return;
     // Go by the file's name. Misplaced batches can lead a scan to offsets of another segment.
-    const base = parseSegmentFileName(damage.path.slice(log.folder.length + 1)) ?? damage.at;
+    const base = parseSegmentFileName(damage.path.slice(log.files.folder.length + 1)) ?? damage.at;
     this.batchRepairs.request(log, offset(Math.min(base, damage.at)), offset(base + 1));
   }
 
@@ -283,7 +282,7 @@ export class ReplicaManager {
   async #onOutdated(driver: PartitionDriver): Promise<void> {
     const { topicId, partition, state } = driver;
     const isCurrent = this.find(topicId, partition) === driver && state.role.kind === 'follower';
-    if (!isCurrent || !driver.log.isOutdated) return;
+    if (!isCurrent || !driver.log.integrity.isOutdated) return;
     const message =
       'The leader has compacted records that this replica lacks. Its log is kept until a new copy is complete.';
     this.#options.logger.warn('compacted-log-outdated', message, { topicId, partition });
@@ -294,7 +293,7 @@ export class ReplicaManager {
   async #markDamaged(log: PartitionLog, at: Offset, awaitsBatches: boolean): Promise<void> {
     // Do this first, or the end of an earlier refill could clear the new marker.
     this.#repair.forget(log);
-    await log.markDamage(at, awaitsBatches);
+    await log.integrity.markDamage(at, awaitsBatches);
     await this.#replace(log.key);
   }
 
@@ -302,11 +301,13 @@ export class ReplicaManager {
     // Without its last segment a log serves nothing, although only an append would stop its replica.
     const lacksEnd = unrepaired.length > 0 && !log.isClosed && (await isUnloadable(log));
     if (log.isClosed || this.#assignment(log.key) === undefined) return;
-    const { damage, awaitsBatches } = log;
+    const { damage, awaitsBatches } = log.integrity;
     const driver = this.find(log.key.topicId, log.key.partition);
     const replica = {
-      isSuspended: awaitsBatches || (driver === undefined && log.origin?.kind === 'outdated'),
-      hasFailed: lacksEnd || (driver !== undefined && hasFailedLog(driver) && log.isTruncating),
+      isSuspended:
+        awaitsBatches || (driver === undefined && log.integrity.origin?.kind === 'outdated'),
+      hasFailed:
+        lacksEnd || (driver !== undefined && hasFailedLog(driver) && log.truncation.isRunning),
       isReplaceable: driver !== undefined && hasRepairSource(driver),
     };
     const next = decideNextStep(replica, unrepaired);
@@ -314,12 +315,14 @@ export class ReplicaManager {
     if (next.kind === 'suspend' && (next.at !== damage?.at || !awaitsBatches))
       return this.#markDamaged(log, next.at, true);
     if (next.kind !== 'whole') return;
-    driver?.log.corruptFiles.clear();
+    driver?.corruptFiles.clear();
     if (replica.isSuspended)
       await this.#replace(log.key, async () => {
         // A log that has lost its end stays suspect until it has caught up.
         if (awaitsBatches)
-          await (damage?.isRepairable ? log.clearDamage() : log.markDamage(log.logEndOffset));
+          await (damage?.isRepairable
+            ? log.integrity.clearDamage()
+            : log.integrity.markDamage(log.logEndOffset));
       });
     else if (driver !== undefined && hasFailedLog(driver)) await this.#reopen(driver);
   }
@@ -335,7 +338,7 @@ export class ReplicaManager {
     const { topicId, partition } = driver;
     const log = this.#options.logs.get(driver);
     if (log === undefined || this.find(topicId, partition) !== driver) return;
-    await log.flush().catch(() => undefined);
+    await log.checkpoints.flush().catch(() => undefined);
     // Some accepted batches are still not stored. The next health check tries again.
     if (log.storedEnd !== log.logEndOffset) return;
     await this.#replace(driver);
@@ -378,7 +381,7 @@ export class ReplicaManager {
     for (const { partition } of topic.partitions.values()) {
       const driver = this.find(topic.topicId, partition);
       if (driver === undefined) continue;
-      driver.log.configure(topicLogConfig(topic));
+      driver.log.metadata.configure(topicLogConfig(topic));
       this.maintenance.scheduleRetention(driver);
       this.#refresh(driver);
       yield 20;
@@ -430,10 +433,17 @@ export class ReplicaManager {
       if (log === undefined || assignment === undefined || this.#former.isChanging(key)) continue;
       if (this.find(key.topicId, key.partition) !== undefined) continue;
       const verdict = this.#repair.decide(log, assignment.partition);
-      if ((log.awaitsBatches || isOutdated(log, assignment.partition)) && verdict !== 'truncate') {
-        log.configure(topicLogConfig(assignment.topic));
+      if (
+        (log.integrity.awaitsBatches || isOutdated(log, assignment.partition)) &&
+        verdict !== 'truncate'
+      ) {
+        log.metadata.configure(topicLogConfig(assignment.topic));
         this.batchRepairs.retrySoon(log);
-        this.batchRepairs.request(log, log.damage?.at ?? log.logEndOffset, log.logEndOffset);
+        this.batchRepairs.request(
+          log,
+          log.integrity.damage?.at ?? log.logEndOffset,
+          log.logEndOffset,
+        );
       }
       if (verdict === 'wait') continue;
       if (verdict === 'truncate') {
@@ -456,7 +466,7 @@ export class ReplicaManager {
   }
 
   #createDriver(log: PartitionLog, { topic, partition }: HostedPartition): void {
-    log.configure(topicLogConfig(topic));
+    log.metadata.configure(topicLogConfig(topic));
     this.#repair.onOpened(log);
     const inherited = this.#former.takeInherited(log.key);
     const driver = new PartitionDriver(this.#options, log, partition, inherited, this.#onUnhealthy);
@@ -473,7 +483,7 @@ export class ReplicaManager {
 }
 
 function isUnloadable(log: PartitionLog): Promise<boolean> {
-  return log.segments().then(
+  return log.files.load().then(
     () => false,
     (error: unknown) => HighwaterError.from(error).code === 'CORRUPT_LOG',
   );

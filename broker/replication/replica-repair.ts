@@ -33,12 +33,13 @@ export class ReplicaRepair {
   }
 
   decide(log: PartitionLog, partition: PartitionState): RepairVerdict {
-    if (log.awaitsBatches) {
+    if (log.integrity.awaitsBatches) {
       if (this.#wasElectedUncleanly(partition)) return 'truncate';
       return partition.leader === undefined ? 'open' : 'wait';
     }
     if (isOutdated(log, partition)) return 'wait';
-    if (this.#refilling.has(logName(log.key)) || !holdsDamage(log)) return 'open';
+    if (this.#refilling.has(logName(log.key)) || log.integrity.intactEnd === Infinity)
+      return 'open';
     if (this.#isDispensable(partition)) return 'truncate';
     const isNeededForElection =
       partition.leader === undefined || this.#wasElectedUncleanly(partition);
@@ -47,26 +48,28 @@ export class ReplicaRepair {
 
   /** Durably removes the part of the log that cannot be trusted. */
   async truncate(log: PartitionLog, partition: PartitionState): Promise<void> {
-    if (log.awaitsBatches && log.damage !== undefined) return acceptLoss(log, log.damage.at);
+    if (log.integrity.awaitsBatches && log.integrity.damage !== undefined)
+      return acceptLoss(log, log.integrity.damage.at);
     // Never truncate the refill: the leader may already have proposed this replica for the ISR.
     this.#refilling.add(logName(log.key));
-    const agreed = agreedEpoch(log.verifiedEpoch, log.epochs);
+    const agreed = agreedEpoch(log.metadata.verifiedEpoch, log.epochs);
     // This may be the only copy of records lost in an unclean election.
     const isOnlyCopy = predatesUncleanElection(agreed, partition.uncleanEpoch);
-    if (isOnlyCopy && log.damage !== undefined) await truncateWithCopy(log, log.damage.at);
+    if (isOnlyCopy && log.integrity.damage !== undefined)
+      await truncateWithCopy(log, log.integrity.damage.at);
     // Deletes nothing, but waits for a deletion in flight, which may move the start past the
     // damage.
-    const logStartOffset = await log.deleteRecords(log.logStartOffset);
-    const { damage } = log;
+    const logStartOffset = await log.retention.deleteRecords(log.logStartOffset);
+    const { damage } = log.integrity;
     if (damage === undefined || damage.at <= logStartOffset) {
       // With the old epoch, a partial refill would beat a complete log in an unclean election.
-      await log.setVerifiedEpoch(undefined);
-      await log.resetTo(logStartOffset);
+      await log.metadata.setVerifiedEpoch(undefined, log.storedEnd);
+      await log.truncation.resetTo(logStartOffset);
       return;
     }
     // Lowering the high watermark is safe, because the leader has every committed record.
     if (damage.at < log.highWatermark) log.setHighWatermark(damage.at);
-    await log.truncateTo(damage.at, { keepCopy: false });
+    await log.truncation.truncateTo(damage.at, { keepCopy: false });
   }
 
   /** Resets a log's repair state after new corruption was found or the log was removed. */
@@ -76,7 +79,8 @@ export class ReplicaRepair {
 
   /** Records that a newly opened replica is refilling, if it has a damage marker and no damage. */
   onOpened(log: PartitionLog): void {
-    if (log.damage !== undefined && !holdsDamage(log)) this.#refilling.add(logName(log.key));
+    if (log.integrity.damage !== undefined && log.integrity.intactEnd === Infinity)
+      this.#refilling.add(logName(log.key));
   }
 
   /** Returns true once when a refilled replica rejoins the ISR, or if it was elected uncleanly. */
@@ -124,20 +128,26 @@ export class RepairTracker {
   /** Records the log's position, unless it is still short of the one before an earlier repair. */
   beforeTruncation(log: PartitionLog): void {
     if (this.#isShort(log)) return;
-    this.#before.set(log, { end: log.logEndOffset, verifiedEpoch: log.verifiedEpoch ?? 0 });
+    this.#before.set(log, {
+      end: log.logEndOffset,
+      verifiedEpoch: log.metadata.verifiedEpoch ?? 0,
+    });
   }
 
   /** True while the replica lacks records that it had. A leader's loss has been accepted. */
   isCatchingUp(driver: PartitionDriver): boolean {
-    const log = driver.log.isDamaged ? this.#logs.get(driver) : undefined;
+    const log = driver.log.integrity.isDamaged ? this.#logs.get(driver) : undefined;
     return (
-      log !== undefined && this.#isShort(log) && driver.state.metadata?.leader !== driver.nodeId
+      log !== undefined &&
+      this.#isShort(log) &&
+      driver.state.metadata?.leader !== driver.status.nodeId
     );
   }
 
   /** For a replica that is catching up inside the ISR, calls `onChange` when that ends. */
   watch(driver: PartitionDriver): void {
-    const isOver = (): boolean => driver.isStopped || !driver.isInIsr || !this.isCatchingUp(driver);
+    const isOver = (): boolean =>
+      driver.isStopped || !driver.status.isInIsr || !this.isCatchingUp(driver);
     if (this.#watched.has(driver) || isOver()) return;
     this.#watched.add(driver);
     const options = { clock: this.#clock, deadlineMs: Infinity, pollMs: refillPollMs };
@@ -151,7 +161,7 @@ export class RepairTracker {
   #isShort(log: PartitionLog): boolean {
     const before = this.#before.get(log);
     if (before === undefined) return false;
-    return log.storedEnd < before.end && (log.verifiedEpoch ?? 0) <= before.verifiedEpoch;
+    return log.storedEnd < before.end && (log.metadata.verifiedEpoch ?? 0) <= before.verifiedEpoch;
   }
 }
 
@@ -160,18 +170,13 @@ export class RepairTracker {
  * Without space for that copy, it leads with its damage.
  */
 async function acceptLoss(log: PartitionLog, at: Offset): Promise<void> {
-  await log.markDamage(at);
+  await log.integrity.markDamage(at);
   await truncateWithCopy(log, at);
 }
 
 /** Does nothing if the disk has no space for the copy. */
 async function truncateWithCopy(log: PartitionLog, at: Offset): Promise<void> {
-  await log.truncateTo(at, { keepCopy: true }).catch((error: unknown) => {
+  await log.truncation.truncateTo(at, { keepCopy: true }).catch((error: unknown) => {
     if (!(error instanceof FileSystemError && error.isFull)) throw error;
   });
-}
-
-/** True if the log still contains the corrupt range. */
-function holdsDamage({ damage, logEndOffset }: PartitionLog): boolean {
-  return damage !== undefined && damage.at < logEndOffset;
 }

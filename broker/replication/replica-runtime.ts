@@ -8,7 +8,7 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
-import type { LogFailure } from '../storage/log/partition-log.ts';
+import type { LogFailure } from '../storage/log/log-truncation.ts';
 import type { ControllerChannel } from './controller-channel.ts';
 import type { PartitionEvent } from './core/effects.ts';
 import type { PartitionDriver, ReplicaNode } from './partition-driver.ts';

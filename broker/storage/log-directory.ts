@@ -193,7 +193,7 @@ export class LogDirectory {
   async quarantine(key: TopicIdPartition): Promise<string | undefined> {
     if (this.#isClosed) return undefined;
     // `close` must not wait for this step: on a full disk, only closing the log unblocks it.
-    await this.#logs.get(logName(key))?.checkpoint('unload');
+    await this.#logs.get(logName(key))?.checkpoints.take('unload');
     return this.#runInBackground(undefined, async () => {
       this.#removing.add(logName(key));
       await this.#abandon([key]);
@@ -221,9 +221,9 @@ export class LogDirectory {
   mayExpire(key: TopicIdPartition): boolean {
     const { store, expiryTime } = this.#context;
     const log = this.#logs.get(logName(key));
-    const hint = log ?? store.metadata(key);
+    const hint = log?.files ?? store.metadata(key);
     if (hint === undefined || hint === 'damaged') return false;
-    return mayExpire(log?.config ?? this.#options.configOf(key), hint, expiryTime());
+    return mayExpire(log?.metadata.config ?? this.#options.configOf(key), hint, expiryTime());
   }
 
   /** A cheap check of whether the log has anything to scrub. */
@@ -297,7 +297,7 @@ export class LogDirectory {
     for (const throttle of this.#backgroundTasks.values()) throttle?.close();
     await Promise.allSettled(this.#backgroundTasks.keys());
     await forEachConcurrent([...this.#logs.values()], maxConcurrentCheckpoints, (log) =>
-      log.close(),
+      log.checkpoints.close(),
     );
     await journal.close();
     // The index store becomes durable only when it is closed.
@@ -318,7 +318,7 @@ export class LogDirectory {
     const metadata = this.#context.store.metadata(key);
     if (metadata === undefined || metadata === 'damaged') return undefined;
     const log = this.#register(key, metadata);
-    if (metadata.reliedOnPageCache) log.markChanged(); // The next checkpoint clears the flag.
+    if (metadata.reliedOnPageCache) log.metadata.markChanged(); // The next checkpoint clears the flag.
     return log;
   }
 
@@ -329,8 +329,8 @@ export class LogDirectory {
 
   #register(key: TopicIdPartition, metadata: LogMetadata): PartitionLog {
     const config = this.#options.configOf(key);
-    const log = new PartitionLog(this.#context, key, metadata, config, (used) =>
-      this.#checkpointer.add(used),
+    const log: PartitionLog = new PartitionLog(this.#context, key, metadata, config, () =>
+      this.#checkpointer.add(log),
     );
     this.#logs.set(logName(key), log);
     return log;
@@ -359,7 +359,7 @@ export class LogDirectory {
       if (log === undefined) continue;
       this.#logs.delete(logName(key));
       this.#checkpointer.delete(log);
-      await log.abandon();
+      await log.checkpoints.abandon();
     }
   }
 

@@ -11,7 +11,7 @@ import type {
 import { invariant } from '../../proto/model/invariant.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { type BatchHeader, batchHeaders } from '../../proto/records/batch-header.ts';
-import type { ReadRange } from '../replication/remote-tier.ts';
+import type { ReplicaRange } from '../replication/remote-tier.ts';
 import { AbortedRanges } from '../storage/core/transaction-index.ts';
 import type { CommittedRead } from '../storage/log/log-transactions.ts';
 import { maxBlockBytes, selectBatches } from './bucket-format.ts';
@@ -44,7 +44,8 @@ export class RemoteReader {
   }
 
   /** Reads from one block. `from` must lie within the manifest. */
-  read(manifest: Manifest, from: Offset, range: ReadRange): CommittedRead | Promise<void> {
+  read(manifest: Manifest, range: ReplicaRange): CommittedRead | Promise<void> {
+    const { from } = range;
     const located = this.#locate(manifest, from);
     if (located instanceof Promise) return located;
     const { blocks } = this.#context;

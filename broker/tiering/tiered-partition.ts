@@ -11,8 +11,8 @@ import type { WaitOptions } from '../../proto/runtime/wait-until.ts';
 import { mustCheckUploaded } from '../replication/core/uploaded-log.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type {
-  ReadRange,
   RemoteTier,
+  ReplicaRange,
   TimedBatch,
   UploadStatus,
 } from '../replication/remote-tier.ts';
@@ -84,7 +84,7 @@ export class TieredPartition implements RemoteTier {
   check(): void {
     const replica = this.#replica;
     const { clock, options } = this.#context;
-    const epoch = replica.electedEpoch;
+    const epoch = replica.status.electedEpoch;
     if (this.#uploader?.epoch !== epoch) this.stop();
     if (replica.state.metadata?.leader !== undefined) this.#ledEpoch = replica.leadership?.epoch;
     if (epoch !== undefined) {
@@ -104,7 +104,7 @@ export class TieredPartition implements RemoteTier {
 
   /** At shutdown: uploads what no successor will. Resolves to false if that has not succeeded in time. */
   async uploadTail(wait: WaitOptions): Promise<boolean> {
-    const end = this.#replica.lastStableOffset;
+    const end = this.#replica.reader.lastStableOffset;
     this.stop();
     if (this.#ledEpoch === undefined || end <= (this.#manifest?.endOffset ?? 0)) return true;
     const uploader = this.#createUploader(this.#ledEpoch, true);
@@ -124,7 +124,7 @@ export class TieredPartition implements RemoteTier {
       confirmed.leaderEpoch === this.#replica.leaderEpoch &&
       nowMs < confirmed.expiresMs;
     const knownEnd = isCurrent ? Math.max(confirmed.localStart, this.#manifest?.endOffset ?? 0) : 0;
-    if (at < knownEnd || at >= this.#replica.localStartOffset) return undefined;
+    if (at < knownEnd || at >= this.#replica.reader.localStartOffset) return undefined;
     const { atMs, error } = this.#lastLoad;
     if (error !== undefined && nowMs < atMs + retryMs) throw error;
     this.#loading ??= this.#load();
@@ -132,28 +132,29 @@ export class TieredPartition implements RemoteTier {
   }
 
   async refresh(): Promise<void> {
-    const lastRemote = Math.max(0, this.#replica.localStartOffset - 1);
+    const lastRemote = Math.max(0, this.#replica.reader.localStartOffset - 1);
     await whenDownloaded(() => this.prepare(lastRemote));
   }
 
-  tryRead(from: Offset, range: ReadRange): CommittedRead | Promise<void> {
+  tryRead(range: ReplicaRange): CommittedRead | Promise<void> {
+    const { from } = range;
     const loading = this.prepare(from);
     if (loading !== undefined) return loading;
     const manifest = this.#manifest;
     if (manifest !== undefined && from >= manifest.startOffset && from < manifest.endOffset)
-      return this.#reader.read(manifest, from, range);
-    const { logStartOffset, localStartOffset, logEndOffset } = this.#replica;
+      return this.#reader.read(manifest, range);
+    const { logStartOffset, localStartOffset } = this.#replica.reader;
     if (manifest !== undefined && from >= manifest.endOffset && hasGap(manifest, localStartOffset))
       throw gapError(manifest, localStartOffset);
     throw new HighwaterError(
       'OFFSET_OUT_OF_RANGE',
       `offset ${from} is neither on this replica nor in remote storage`,
-      { details: { logStartOffset, logEndOffset } },
+      { details: { logStartOffset, logEndOffset: this.#replica.logEndOffset } },
     );
   }
 
-  read(from: Offset, range: ReadRange): Promise<CommittedRead> {
-    return whenDownloaded(() => this.tryRead(from, range));
+  read(range: ReplicaRange): Promise<CommittedRead> {
+    return whenDownloaded(() => this.tryRead(range));
   }
 
   async findTimestamp(timestamp: number, from: number): Promise<TimedBatch | undefined> {
@@ -207,7 +208,8 @@ export class TieredPartition implements RemoteTier {
 
   async #load(): Promise<void> {
     const context = this.#context;
-    const { leaderEpoch, localStartOffset: localStart } = this.#replica;
+    const { leaderEpoch, reader } = this.#replica;
+    const localStart = reader.localStartOffset;
     try {
       const stored = await context.manifestRequests.run(() => context.readManifest(this.key));
       const atMs = context.clock.now();
@@ -227,10 +229,10 @@ export class TieredPartition implements RemoteTier {
   }
 
   #adopt(manifest: Manifest | undefined, confirmation: Confirmation): void {
-    const { logStartOffset } = this.#replica;
+    const { logStartOffset } = this.#replica.reader;
     // A load can be overtaken by this replica's own write.
     if ((manifest?.sequence ?? 0) > (this.#manifest?.sequence ?? 0)) this.#manifest = manifest;
     this.#confirmation = confirmation;
-    if (this.#replica.logStartOffset !== logStartOffset) this.#replica.onRemoteStartMoved();
+    if (this.#replica.reader.logStartOffset !== logStartOffset) this.#replica.reader.notify();
   }
 }

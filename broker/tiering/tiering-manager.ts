@@ -29,12 +29,15 @@ export class TieringManager implements RemoteTiers {
   update(replica: PartitionDriver, { settings, tierEpoch }: TopicImage): void {
     if (this.#isClosed) return;
     if (this.#partitions.get(replica)?.key.tierEpoch !== tierEpoch) this.remove(replica);
-    if (!settings.isTiered) return replica.log.attachRemote(undefined);
+    if (!settings.isTiered) {
+      replica.reader.remote = undefined;
+      return;
+    }
     let partition = this.#partitions.get(replica);
     if (partition === undefined) {
       partition = new TieredPartition(this.#context, replica, tierEpoch);
       this.#partitions.set(replica, partition);
-      replica.log.attachRemote(partition);
+      replica.reader.remote = partition;
     }
     partition.onMetadata();
     this.#armTimer();

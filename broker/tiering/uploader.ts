@@ -89,7 +89,7 @@ export class Uploader {
     this.#updateBacklog();
     const manifest = this.#stored?.manifest;
     // If an old manifest was put back, the unlisted objects hold the records of the gap.
-    if (manifest !== undefined && !hasGap(manifest, this.#replica.localStartOffset))
+    if (manifest !== undefined && !hasGap(manifest, this.#replica.reader.localStartOffset))
       this.#orphans.check(manifest);
     if (!this.#isRunning && nowMs >= (this.#failure?.retryAtMs ?? nowMs)) void this.#run();
   }
@@ -146,13 +146,13 @@ export class Uploader {
   }
 
   get #isElected(): boolean {
-    const mayWrite = this.#options.isFinal || this.#replica.electedEpoch === this.epoch;
+    const mayWrite = this.#options.isFinal || this.#replica.status.electedEpoch === this.epoch;
     return mayWrite && !this.#stopped.signal.aborted;
   }
 
   /** Until the manifest is known, all local records count as waiting. */
   get #uploadedEnd(): Offset {
-    return this.#stored?.manifest.endOffset ?? this.#replica.localStartOffset;
+    return this.#stored?.manifest.endOffset ?? this.#replica.reader.localStartOffset;
   }
 
   get #settings(): TopicSettings {
@@ -190,7 +190,8 @@ export class Uploader {
       const found = await this.#context.readManifest(this.#options.key);
       const { revision } = options.image();
       const writer = { clusterId, ownerGeneration, revision, leaderEpoch: this.epoch };
-      const current = found?.manifest ?? emptyManifest(writer, this.#replica.localStartOffset);
+      const current =
+        found?.manifest ?? emptyManifest(writer, this.#replica.reader.localStartOffset);
       const claimed = claimManifest(current, writer);
       if (claimed !== undefined) return this.#write(claimed, found);
       throw new HighwaterError(
@@ -208,13 +209,13 @@ export class Uploader {
     const replica = this.#replica;
     while (!replica.isLeader && !this.#options.isFinal) {
       const producers = await this.#producersAtEnd(manifest);
-      await replica.log.pendingChanges;
+      await replica.changes.pending;
       const lastBatchDiffers = await this.#lastBatchDiffers(manifest).catch((error: unknown) =>
         this.#tolerateDamage(error),
       );
       await endOfTick(this.#context.clock);
       this.#requireElected();
-      if (producers !== undefined) replica.log.seedProducers(producers);
+      if (producers !== undefined) replica.log.producers.seed(producers);
       replica.step({
         kind: 'manifest-claimed',
         leaderEpoch: this.epoch,
@@ -243,7 +244,7 @@ export class Uploader {
     const block = (await this.#bucket.readIndex(object)).blocks.at(-1);
     invariant(block !== undefined, 'an object must have a block');
     const { bytes, endPositions } = await this.#bucket.readBlock(object, block);
-    const local = await log.borrowLocal(last, { maxBytes: 1, upTo: log.logEndOffset });
+    const local = await log.read({ from: last, maxBytes: 1, upTo: log.logEndOffset });
     const isSame = Buffer.concat(local.buffers).equals(bytes.subarray(endPositions.at(-2) ?? 0));
     local.release();
     return !isSame;
@@ -260,7 +261,7 @@ export class Uploader {
         const next = await this.#write(await this.#upload(manifest, step.to), stored);
         this.checkRetention();
         this.#requireElected();
-        await replica.applyRetention();
+        await replica.retention.apply();
         return next;
       }
       case 'raise-start': {
@@ -275,7 +276,7 @@ export class Uploader {
         return next;
       }
       case 'delete-local':
-        await replica.deleteRecords(step.to);
+        await replica.retention.deleteRecords(step.to);
         return stored;
       case 'write-page':
         return this.#write(await this.#bucket.writePage(manifest), stored);
@@ -292,7 +293,7 @@ export class Uploader {
         return this.#write(skipTo(manifest, step.to), stored);
       }
       case 'report-gap':
-        throw gapError(manifest, replica.localStartOffset);
+        throw gapError(manifest, replica.reader.localStartOffset);
       case undefined:
         return undefined;
     }
@@ -300,12 +301,8 @@ export class Uploader {
 
   async #plan(manifest: Manifest): Promise<UploadStep | undefined> {
     const { clock, limits } = this.#context;
-    const {
-      log,
-      lastStableOffset: stableEnd,
-      localStartOffset: localStart,
-      leadership,
-    } = this.#replica;
+    const { log, reader, leadership } = this.#replica;
+    const { lastStableOffset: stableEnd, localStartOffset: localStart } = reader;
     const { segmentBytes, uploadIntervalMs } = this.#settings;
     const isOverdue =
       this.#backlog.lagMs(clock.now()) >= uploadIntervalMs ||
@@ -338,7 +335,7 @@ export class Uploader {
       };
       this.#deleteBefore = Math.max(
         this.#deleteBefore,
-        expiredEnd(oldest, this.#settings, partition, this.#replica.queueHold),
+        expiredEnd(oldest, this.#settings, partition, this.#replica.retention.queueHold),
       );
     } catch (error) {
       this.#tolerateDamage(error);
@@ -357,7 +354,8 @@ export class Uploader {
       );
       while (builder.endOffset < below && builder.bytes < maxBytes && !builder.isIndexFull) {
         // Read through the log, which verifies checksums and has batches that its files still lack.
-        const read = await this.#replica.log.borrowLocal(builder.endOffset, {
+        const read = await this.#replica.reader.readLocal({
+          from: builder.endOffset,
           maxBytes: readBytes,
           upTo: below,
           isCommitted: true,

@@ -40,3 +40,7 @@ export const producerEpoch = (value: number): ProducerEpoch =>
 
 /** The offset `count` records after `start`. */
 export const offsetAfter = (start: Offset, count: number): Offset => offset(start + count);
+
+export function minOffset(a: Offset, b: Offset): Offset {
+  return a < b ? a : b;
+}

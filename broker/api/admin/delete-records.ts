@@ -40,7 +40,7 @@ export async function deleteRecords(
     ? refuseIfClosed(topic.name, topic.guardLock)
     : refuseOtherGuard(request.topicGuard, topic.guardLock);
   if (refusal !== undefined) throw failureToError(refusal);
-  const subscribe = (wake: () => void) => replica.onceChanged(wake);
+  const subscribe = (wake: () => void) => replica.reader.onceChanged(wake);
   const waitAsLeader = (condition: () => boolean): Promise<boolean> =>
     waitUntil(
       () => {
@@ -51,7 +51,7 @@ export async function deleteRecords(
       { ...wait, pollMs: markerPollMs, subscribe },
     );
   const beforeOffset =
-    request.beforeOffset === 'high-watermark' ? replica.latestOffset : request.beforeOffset;
+    request.beforeOffset === 'high-watermark' ? replica.reader.latestOffset : request.beforeOffset;
   if (beforeOffset === undefined) throw highWatermarkUnknown();
   const { highWatermark } = replica;
   if (beforeOffset > highWatermark) {
@@ -62,15 +62,15 @@ export async function deleteRecords(
   }
   // A rebuilt replica learns of open transactions only from their batches. A commit is acknowledged
   // before its marker is written, so the transaction may already have ended for the client.
-  if (!(await waitAsLeader(() => replica.lastStableOffset >= beforeOffset))) {
-    const { lastStableOffset } = replica;
+  if (!(await waitAsLeader(() => replica.reader.lastStableOffset >= beforeOffset))) {
+    const { lastStableOffset } = replica.reader;
     const message = `cannot delete records before offset ${beforeOffset} until the transaction at offset ${lastStableOffset} has ended`;
     throw new HighwaterError('CONCURRENT_TRANSACTIONS', message, { details: { lastStableOffset } });
   }
   // The bucket goes first: a local record may be deleted only if it is uploaded or deleted there.
-  const { remote } = replica.log;
+  const { remote } = replica.reader;
   if (remote !== undefined) await remote.deleteRecords(beforeOffset, { ...wait, pollMs });
-  const localStart = await replica.deleteRecords(beforeOffset);
+  const localStart = await replica.retention.deleteRecords(beforeOffset);
   let starts = new Map<NodeId, number>();
   const isDeletedEverywhere = (): boolean => {
     if (replica.leadership?.epoch !== leadership.epoch) {
@@ -78,13 +78,15 @@ export async function deleteRecords(
         'the leader changed before all electable replicas had deleted the records; retry the request';
       throw new HighwaterError('LEADERSHIP_LOST', message);
     }
-    starts = replica.electableLogStarts();
+    starts = replica.status.electableLogStarts();
     return Math.min(...starts.values()) >= beforeOffset;
   };
   if (await waitUntil(isDeletedEverywhere, { ...wait, pollMs, subscribe })) {
     // Another deletion may have gone further on the leader than on the followers.
     return {
-      logStartOffset: offset(Math.min(localStart, replica.logStartOffset, ...starts.values())),
+      logStartOffset: offset(
+        Math.min(localStart, replica.reader.logStartOffset, ...starts.values()),
+      ),
     };
   }
   const missing = [...starts].filter(([, start]) => start < beforeOffset).map(([node]) => node);

@@ -44,9 +44,9 @@ import {
   type MeasurementDeadline,
   measureLagBytes,
   measureLargestLags,
-  type ReplicaProgress,
 } from '../../replication/lag-measurement.ts';
 import type { Partition } from '../../replication/partition.ts';
+import type { ReplicaProgress } from '../../replication/replica-status.ts';
 import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
 
 export interface ClusterDescription {
@@ -271,7 +271,7 @@ export async function measureProgress(
   deadline: MeasurementDeadline,
 ): Promise<ReplicaProgress[][]> {
   const measured = await measureLargestLags(
-    replicas.map((replica) => ({ replica, rows: replica?.progress() ?? [] })),
+    replicas.map((replica) => ({ replica, rows: replica?.status.progress() ?? [] })),
     deadline,
     ({ rows: [own, ...followers] }) =>
       Math.max(0, ...followers.map(({ storedEnd }) => (own?.logEndOffset ?? 0) - storedEnd)),

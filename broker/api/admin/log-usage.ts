@@ -45,7 +45,7 @@ interface RemoteUsage {
 export function diskUsage(storage: LocalStorage): DiskUsage {
   const { freeBytes, isOutOfSpace } = storage.maintenance.space;
   let logBytes = 0;
-  for (const { log } of storage.replicas()) logBytes += log.bytes;
+  for (const { log } of storage.replicas()) logBytes += log.files.bytes;
   return { logBytes, diskFreeBytes: freeBytes, isDiskFull: isOutOfSpace };
 }
 
@@ -60,17 +60,17 @@ export function usageByTopic(replicas: Iterable<Partition>, traffic: TrafficStat
     }));
     topic.logs.push({
       partition,
-      logStartOffset: replica.logStartOffset,
-      highWatermark: replica.isLeader ? replica.latestOffset : undefined,
-      sizeBytes: replica.log.bytes,
+      logStartOffset: replica.reader.logStartOffset,
+      highWatermark: replica.isLeader ? replica.reader.latestOffset : undefined,
+      sizeBytes: replica.log.files.bytes,
       remote: remoteUsage(replica),
     });
   }
   return [...topics.values()];
 }
 
-function remoteUsage({ log, localStartOffset }: Partition): RemoteUsage | undefined {
-  const { uploaded, uploadStatus, bytes = 0 } = log.remote ?? {};
+function remoteUsage({ reader: { remote, localStartOffset } }: Partition): RemoteUsage | undefined {
+  const { uploaded, uploadStatus, bytes = 0 } = remote ?? {};
   if (uploaded === undefined || uploadStatus === undefined) return undefined;
   return {
     sizeBytes: bytes,
@@ -83,6 +83,7 @@ function remoteUsage({ log, localStartOffset }: Partition): RemoteUsage | undefi
 /** Counts the partitions led here whose last upload to remote storage failed. */
 export function countFailingUploads(replicas: Iterable<Partition>): number {
   let count = 0;
-  for (const { log } of replicas) if (log.remote?.uploadStatus?.problem !== undefined) count++;
+  for (const { reader } of replicas)
+    if (reader.remote?.uploadStatus?.problem !== undefined) count++;
   return count;
 }

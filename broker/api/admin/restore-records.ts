@@ -11,6 +11,7 @@ import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
+import { fresh } from '../../storage/core/producer-state.ts';
 import type { HostedPartitions } from '../hosted-partitions.ts';
 import { findLeader } from './delete-records.ts';
 
@@ -71,17 +72,15 @@ function append(
   deadlineMs: number,
 ): Promise<ProduceResult> {
   const { at, byteLength, baseOffset, lastOffset } = header;
-  const options = { acks: 'all', deadlineMs, expectedOffset: baseOffset } as const;
+  const wait = { acks: 'all', deadlineMs } as const;
   return new Promise((resolve) => {
     if (lastOffset < replica.logEndOffset)
-      replica.awaitAcks(offset(lastOffset + 1), options, resolve);
-    else
-      replica.produce(
-        copyUnpooled(batches.subarray(at, at + byteLength)),
-        { ...header, at: 0 },
-        options,
-        resolve,
-      );
+      return replica.awaitAcks(offset(lastOffset + 1), wait, resolve);
+    const batch = copyUnpooled(batches.subarray(at, at + byteLength));
+    replica.produce(
+      { ...wait, batch, header, verdict: fresh, expectedOffset: baseOffset },
+      resolve,
+    );
   });
 }
 

@@ -309,7 +309,8 @@ export class DelayedFetch {
 
   /** The high watermark may have advanced since the last read, so `caughtUp` is checked again. */
   #finalResult(reader: PartitionReader): PartitionData {
-    const { highWatermark, lastStableOffset } = reader.replica;
+    const { highWatermark } = reader.replica;
+    const { lastStableOffset } = reader.replica.reader;
     const result = this.#results.get(reader);
     if (result !== undefined) {
       if (highWatermark <= result.highWatermark) return result;

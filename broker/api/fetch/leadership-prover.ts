@@ -33,13 +33,7 @@ export interface LeadershipProverOptions {
 
 export type ProvedReplica = Pick<
   Partition,
-  | 'topicId'
-  | 'partition'
-  | 'leadership'
-  | 'latestOffset'
-  | 'lastStableOffset'
-  | 'logEndOffset'
-  | 'onceChanged'
+  'topicId' | 'partition' | 'leadership' | 'logEndOffset' | 'reader'
 >;
 
 export interface PendingProof {
@@ -144,18 +138,18 @@ export class LeadershipProver {
       // A deposed replica still has a high watermark, but it no longer covers all acknowledged
       // writes.
       if (replica.leadership !== leadership) throw notLeader();
-      if (!request.readUncommitted && replica.lastStableOffset < required) return false;
-      return replica.latestOffset !== undefined && replica.latestOffset >= required;
+      if (!request.readUncommitted && replica.reader.lastStableOffset < required) return false;
+      return replica.reader.latestOffset !== undefined && replica.reader.latestOffset >= required;
     };
     const subscribe = (wake: () => void): (() => void) => {
       request.wake = wake;
-      return replica.onceChanged(wake);
+      return replica.reader.onceChanged(wake);
     };
     if (await waitUntil(isSettled, { clock, deadlineMs, subscribe })) return;
     const message =
-      (replica.latestOffset ?? -1) < required
+      (replica.reader.latestOffset ?? -1) < required
         ? `the high watermark did not reach offset ${required} within ${proofTimeoutMs} ms; a follower may be down or lagging`
-        : `the transaction at offset ${replica.lastStableOffset} did not end within ${proofTimeoutMs} ms`;
+        : `the transaction at offset ${replica.reader.lastStableOffset} did not end within ${proofTimeoutMs} ms`;
     throw new HighwaterError('NOT_CAUGHT_UP', message);
   }
 

@@ -152,18 +152,19 @@ export class OffsetsApi {
     { target, readUncommitted = false }: OffsetQuery,
     { context, queueSlots, searchCutoff }: Lookup,
   ): Promise<Pick<OffsetResult, 'position' | 'timestamp'>> {
-    const { log } = replica;
-    if (log.remote !== undefined && dependsOnManifest(target)) await log.remote.refresh();
-    const upTo = readUncommitted ? replica.highWatermark : replica.lastStableOffset;
+    const { log, reader } = replica;
+    if (reader.remote !== undefined && dependsOnManifest(target)) await reader.remote.refresh();
+    const upTo = readUncommitted ? replica.highWatermark : reader.lastStableOffset;
     const isEndKnown =
-      replica.latestOffset !== undefined && (readUncommitted || log.lastStableOffset !== undefined);
-    if (target === 'earliest') return { position: withEpoch(replica, replica.logStartOffset) };
+      reader.latestOffset !== undefined &&
+      (readUncommitted || log.transactions.lastStableOffset !== undefined);
+    if (target === 'earliest') return { position: withEpoch(replica, reader.logStartOffset) };
     if (target === 'earliest-local')
-      return { position: withEpoch(replica, replica.localStartOffset) };
+      return { position: withEpoch(replica, reader.localStartOffset) };
     if (target === 'last-uploaded' || target === 'first-not-uploaded')
       return locateUploadedEnd(replica, target === 'last-uploaded' ? -1 : 0);
     if (typeof target === 'object') {
-      const end = replica.endOfEpoch(target.endOfEpoch);
+      const end = reader.endOfEpoch(target.endOfEpoch);
       return end === undefined ? {} : { position: { offset: end.offset, leaderEpoch: end.epoch } };
     }
     if (target === 'max-timestamp' && !isEndKnown) throw highWatermarkUnknown();
@@ -172,7 +173,7 @@ export class OffsetsApi {
       const scope = { replica, principal, inspector: this.#options.inspector, upTo };
       const search = () =>
         target === 'max-timestamp' ? findMaxTimestamp(scope) : findByTimestamp(scope, target);
-      const searches = log.remote === undefined ? this.#searches : this.#remoteSearches;
+      const searches = reader.remote === undefined ? this.#searches : this.#remoteSearches;
       const found = await queueSlots.run(() =>
         searches.run(principal, search, searchCutoff.signal),
       );
@@ -191,12 +192,12 @@ function dependsOnManifest(target: OffsetQuery['target']): boolean {
 }
 
 function locateUploadedEnd(replica: Partition, delta: number): Pick<OffsetResult, 'position'> {
-  const uploaded = replica.log.remote?.uploaded;
+  const uploaded = replica.reader.remote?.uploaded;
   if (uploaded === undefined || uploaded.startOffset === uploaded.endOffset) return {};
   return { position: withEpoch(replica, (uploaded.endOffset + delta) as Offset) };
 }
 
 function withEpoch(replica: Partition, offset: Offset): OffsetAndEpoch {
-  const previous = offset > replica.logStartOffset ? ((offset - 1) as Offset) : offset;
-  return { offset, leaderEpoch: replica.epochAt(previous) ?? leaderEpoch(0) };
+  const previous = offset > replica.reader.logStartOffset ? ((offset - 1) as Offset) : offset;
+  return { offset, leaderEpoch: replica.reader.epochAt(previous) ?? leaderEpoch(0) };
 }

@@ -161,7 +161,7 @@ export class PartitionReader {
 
   /** The offset below which this reader may currently read. */
   get visibleEnd(): Offset {
-    return this.#isCommitted ? this.replica.lastStableOffset : this.replica.highWatermark;
+    return this.#isCommitted ? this.replica.reader.lastStableOffset : this.replica.highWatermark;
   }
 
   get #isCommitted(): boolean {
@@ -171,16 +171,16 @@ export class PartitionReader {
   get #awaitsTransactions(): boolean {
     const { log } = this.replica;
     return (
-      this.#isCommitted && log.hasTransactions && (log.lastStableOffset ?? -1) < this.#requiredEnd
+      this.#isCommitted &&
+      log.metadata.hasTransactions &&
+      (log.transactions.lastStableOffset ?? -1) < this.#requiredEnd
     );
   }
 
   /** Defined if the next record is no longer on the local disk of a tiered topic. */
   get #remote(): RemoteTier | undefined {
-    const { remote } = this.replica.log;
-    return remote !== undefined && this.#nextOffset < this.replica.localStartOffset
-      ? remote
-      : undefined;
+    const { reader } = this.replica;
+    return reader.remote && this.#nextOffset < reader.localStartOffset ? reader.remote : undefined;
   }
 
   /** True once a bounded read has reached its end offset. */
@@ -190,7 +190,7 @@ export class PartitionReader {
 
   /** Tries to read at least one batch. */
   step(limits: StepLimits): ReadStep {
-    if (this.#truncationCount !== this.replica.truncations) this.#discardPrefetched();
+    if (this.#truncationCount !== this.replica.reader.truncations) this.#discardPrefetched();
     if (requiresLeader(this.#level) && !this.replica.isLeader)
       return this.#fail(
         this.#createFailure('NOT_LEADER', this.#dependencies.partitions.leaderHint(this.#request)),
@@ -208,7 +208,7 @@ export class PartitionReader {
   }
 
   #decide(limits: StepLimits): ReadStep {
-    const verdict = this.replica.decideRead({
+    const verdict = this.replica.reader.decideRead({
       offset: this.#nextOffset,
       position: toPosition(this.#nextOffset, this.#epoch),
       token: this.#token(),
@@ -248,10 +248,11 @@ export class PartitionReader {
     const upTo = this.#isOnLastBatch || endOffset > range.upTo ? range.upTo : endOffset;
     const maxBytes = Math.min(softBytes, this.maxBytes);
     const remote = this.#remote;
-    const wanted = { maxBytes, upTo, isCommitted: this.#isCommitted, mayReadInline: true };
-    const known = prefetched ?? remote?.tryRead(range.from, wanted);
+    const { from } = range;
+    const wanted = { from, maxBytes, upTo, isCommitted: this.#isCommitted, mayReadInline: true };
+    const known = prefetched ?? remote?.tryRead(wanted);
     if (known instanceof Promise) return { kind: 'downloading', done: known };
-    const stored = known ?? this.replica.log.borrowLocal(range.from, wanted);
+    const stored = known ?? this.replica.reader.readLocal(wanted);
     if (stored instanceof Promise)
       return { kind: 'reading', done: this.#awaitDisk(stored), requestedBytes: maxBytes };
     const read = this.#filter(stored, remote !== undefined);
@@ -266,7 +267,7 @@ export class PartitionReader {
       return { kind: 'too-large', bytes: read.bytes };
     }
     this.#nextOffset = read.endOffset;
-    this.#epoch = this.replica.epochAt((read.endOffset - 1) as Offset) ?? this.#epoch;
+    this.#epoch = this.replica.reader.epochAt((read.endOffset - 1) as Offset) ?? this.#epoch;
     const data = this.#result(
       read.buffers,
       read.bytes,
@@ -281,7 +282,9 @@ export class PartitionReader {
   /** The bucket may hold transactions even if this replica's log has never seen one. */
   #filter(stored: CommittedRead, isRemote: boolean): CommittedRead {
     if (this.#request.listsAborts === true) return isRemote ? hideAborted(stored) : stored;
-    return isRemote || this.replica.log.hasTransactions ? hideTransactions(stored) : stored;
+    return isRemote || this.replica.log.metadata.hasTransactions
+      ? hideTransactions(stored)
+      : stored;
   }
 
   async #awaitDisk(reading: Promise<CommittedRead>): Promise<number> {
@@ -300,7 +303,7 @@ export class PartitionReader {
     this.#prefetched?.release();
     this.#prefetched = undefined;
     this.#failure = undefined;
-    this.#truncationCount = this.replica.truncations;
+    this.#truncationCount = this.replica.reader.truncations;
   }
 
   #prove(): ReadStep {
@@ -331,7 +334,7 @@ export class PartitionReader {
    * The session token may have diverged even earlier. The client has not read the records there.
    */
   #earliestDivergence(divergedAt: Offset): Offset {
-    const verdict = this.replica.decideRead({
+    const verdict = this.replica.reader.decideRead({
       offset: this.#nextOffset,
       position: undefined,
       token: this.#token(),
@@ -353,7 +356,8 @@ export class PartitionReader {
   }
 
   #createFailure(code: ErrorCode, details: ErrorDetails = {}): Failure {
-    const { logStartOffset, highWatermark } = this.replica;
+    const { highWatermark } = this.replica;
+    const { logStartOffset } = this.replica.reader;
     return createFailure(code, {
       details: { ...details, offset: this.#nextOffset, logStartOffset, highWatermark },
     });
@@ -369,16 +373,16 @@ export class PartitionReader {
     isCaughtUp: boolean,
     aborted?: readonly AbortedTransaction[],
   ): PartitionData {
-    const isEndCurrent = this.replica.isHighWatermarkCurrent && !this.#awaitsTransactions;
+    const isEndCurrent = this.replica.reader.isHighWatermarkCurrent && !this.#awaitsTransactions;
     return {
       topicId: this.topic.topicId,
       partition: this.replica.partition,
       batches,
       batchBytes,
       highWatermark: this.replica.highWatermark,
-      lastStableOffset: this.replica.lastStableOffset,
+      lastStableOffset: this.replica.reader.lastStableOffset,
       aborted,
-      logStartOffset: this.replica.logStartOffset,
+      logStartOffset: this.replica.reader.logStartOffset,
       nextOffset: this.#nextOffset,
       nextEpoch: this.#epoch ?? this.#committedEpoch(),
       caughtUp: isCaughtUp && (this.isDone || isEndCurrent),
@@ -391,7 +395,7 @@ export class PartitionReader {
    */
   #committedEpoch(): LeaderEpoch | undefined {
     if (this.#nextOffset > this.replica.highWatermark) return undefined;
-    return this.replica.epochAt((this.#nextOffset - 1) as Offset);
+    return this.replica.reader.epochAt((this.#nextOffset - 1) as Offset);
   }
 }
 

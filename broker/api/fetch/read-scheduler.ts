@@ -136,7 +136,7 @@ export class ReadScheduler {
   #park(reader: PartitionReader): void {
     this.#waits.set(
       reader,
-      reader.replica.onceChanged(() => this.#unpark(reader)),
+      reader.replica.reader.onceChanged(() => this.#unpark(reader)),
     );
   }
 

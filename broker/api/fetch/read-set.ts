@@ -146,7 +146,7 @@ export class ReadSet<Item> {
   }
 
   #watch(item: Item, replica: Partition): void {
-    const cancel = replica.onceChanged(() => this.#watches.has(item) && this.add(item));
+    const cancel = replica.reader.onceChanged(() => this.#watches.has(item) && this.add(item));
     this.#watches.set(item, { replica, metadata: this.#metadataOf(replica), cancel });
   }
 

@@ -19,12 +19,12 @@ export async function findByTimestamp(
   { replica, inspector, principal, upTo }: SearchScope,
   timestamp: number,
 ): Promise<TimedOffset | undefined> {
-  for (let from = replica.logStartOffset; from < upTo;) {
-    const batch = await replica.log.findTimestamp(timestamp, upTo, from);
+  for (let from = replica.reader.logStartOffset; from < upTo;) {
+    const batch = await replica.reader.findTimestamp(timestamp, from, upTo);
     if (batch === undefined) break;
     const bytes = await readBatchAt(replica, batch.offset, upTo);
     if (bytes === undefined) {
-      from = offset(Math.max(batch.offset + 1, replica.logStartOffset));
+      from = offset(Math.max(batch.offset + 1, replica.reader.logStartOffset));
       continue;
     }
     const header = nextBatch(bytes, 0);
@@ -65,9 +65,9 @@ async function readBatchAt(
   upTo: Offset,
 ): Promise<Buffer | undefined> {
   try {
-    return (await replica.log.read(at, { maxBytes: 1, upTo }))[0];
+    return (await replica.reader.read({ from: at, maxBytes: 1, upTo })).buffers[0];
   } catch (error) {
-    if (at < replica.logStartOffset) return undefined;
+    if (at < replica.reader.logStartOffset) return undefined;
     throw error;
   }
 }

@@ -94,9 +94,10 @@ export async function measureGroupLag(
 
 export function withRecordLag(lag: PartitionLag, replica: Partition | undefined): PartitionLag {
   // A replica that is out of sync, or has an old high watermark, would understate the lag.
-  if (replica?.isInIsr !== true || !replica.isHighWatermarkCurrent) return lag;
-  const { highWatermark, lastStableOffset } = replica;
-  const lagRecords = lastStableOffset - Math.max(replica.logStartOffset, lag.committedOffset ?? 0);
+  if (replica?.status.isInIsr !== true || !replica.reader.isHighWatermarkCurrent) return lag;
+  const { highWatermark } = replica;
+  const { lastStableOffset, logStartOffset } = replica.reader;
+  const lagRecords = lastStableOffset - Math.max(logStartOffset, lag.committedOffset ?? 0);
   // A spread that then adds fields is ten times slower, and this runs for thousands of partitions.
   return Object.assign(
     {},
@@ -115,8 +116,11 @@ export async function withByteAndTimeLag(
   if (replica === undefined || end === undefined) return lag;
   const from = offset(end - lagRecords);
   // Descriptions and metrics must not wait for remote storage.
-  if (from < replica.localStartOffset) return lag;
-  if (replica.log.hasTransactions && (await hasNoRecords(replica, from, end).catch(() => false)))
+  if (from < replica.reader.localStartOffset) return lag;
+  if (
+    replica.log.metadata.hasTransactions &&
+    (await hasNoRecords(replica, from, end).catch(() => false))
+  )
     return { ...lag, ...noLag };
   const [timestamp, lagBytes] = await Promise.all([
     tryMeasure(() => batchTimestamp(replica, from, end)),
@@ -128,7 +132,8 @@ export async function withByteAndTimeLag(
 
 /** A consumer that commits the offset after its last record stays in front of the marker. */
 async function hasNoRecords(replica: Partition, from: Offset, upTo: Offset): Promise<boolean> {
-  const read = await replica.log.borrow(from, {
+  const read = await replica.reader.read({
+    from,
     maxBytes: maxSkippedBytes,
     upTo,
     isCommitted: true,
@@ -152,7 +157,7 @@ async function batchTimestamp(
   from: Offset,
   upTo: Offset,
 ): Promise<number | undefined> {
-  const [buffer] = await replica.log.read(from, { maxBytes: 1, upTo });
+  const [buffer] = (await replica.reader.read({ from, maxBytes: 1, upTo })).buffers;
   const header = buffer === undefined ? undefined : readBatchHeader(buffer, 0);
   if (header?.kind !== 'batch') return undefined;
   // Compaction stores the tombstone delete horizon in the base timestamp. Emptied batches keep it.

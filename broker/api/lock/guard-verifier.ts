@@ -15,7 +15,8 @@ import {
 } from '../../coordinator/lock/lock-coordinators.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { Admission } from '../admission.ts';
-import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
+import type { AppendCheck } from '../produce/append-gate.ts';
+import type { AppendCandidate } from '../produce/batch-appender.ts';
 import type { RequestContext } from '../request.ts';
 import { type TokenFloor, TokenFloors } from './core/token-floors.ts';
 

@@ -141,11 +141,11 @@ export class RoutingApi {
     const replica = topic && partitions.replica(topic.topicId, read.partition);
     if (
       !replica?.isLeader ||
-      read.offset < replica.logStartOffset ||
+      read.offset < replica.reader.logStartOffset ||
       read.offset > replica.highWatermark
     )
       return undefined;
-    const logStarts = replica.electableLogStarts();
+    const logStarts = replica.status.electableLogStarts();
     return topic?.partitions.get(read.partition)?.isr.find((node) => {
       const broker = image.brokers.get(node);
       return (

@@ -1,6 +1,6 @@
 /**
- * Leader-side admission: checks that a batch must pass before it is appended, some of which have to
- * ask a coordinator or do slow work first.
+ * The second stage of a write: admits a valid batch once it has passed the checks that depend on other
+ * features, such as transactions and locks. Some of them have to ask a coordinator first.
  *
  * While a check is pending, its batch and that producer's later batches for the partition wait in
  * arrival order. Every check then runs again, in the same tick as the append, so nothing can
@@ -9,24 +9,14 @@
 
 import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import { limits } from '../../../proto/model/limits/limits.ts';
-import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
-import type { ProducerVerdict } from '../../replication/core/inputs.ts';
-import type { Partition, ProduceOptions } from '../../replication/partition.ts';
-import type { Principal } from '../../security/authenticator.ts';
-import type { HostedPartition } from '../hosted-partitions.ts';
-import type { PartitionWrite } from './produce-request.ts';
-
-/** A batch with a valid header that is about to be appended. The same object is used for every check. */
-export interface AppendCandidate extends ProduceOptions {
-  readonly principal: Principal;
-  readonly hosted: HostedPartition;
-  readonly write: PartitionWrite;
-  readonly batch: Buffer;
-  readonly header: BatchHeader;
-  /** The request buffer that the batch retains while it waits. */
-  readonly payload: Buffer;
-}
+import type { AppendCandidate, BatchAppender } from './batch-appender.ts';
+import {
+  checkSequence,
+  isAlreadyWritten,
+  isCertainlyNew,
+  wouldBeAppended,
+} from './sequence-check.ts';
 
 /**
  * Returns undefined to pass the batch, or a failure to reject it. A check that cannot decide yet
@@ -37,14 +27,8 @@ export type AppendCheck = (
   candidate: AppendCandidate,
 ) => Failure | Promise<Failure | undefined> | undefined;
 
-/**
- * Runs in the tick in which a transactional batch is appended or found to be a duplicate. The batch
- * replicates meanwhile, and is acknowledged only if the check succeeds too.
- */
-export type AckCheck = (candidate: AppendCandidate) => Promise<void>;
-
-interface Waiter<Candidate> {
-  readonly candidate: Candidate;
+interface Waiter {
+  readonly candidate: AppendCandidate;
   readonly key: string;
   readonly timer: Timer;
 }
@@ -54,43 +38,40 @@ const waiterBytes = 2048;
 /** The memory of a decoded plain record, apart from its key and value. */
 const plainRecordBytes = 256;
 
-export class AppendGate<Candidate extends AppendCandidate> {
+export class AppendGate {
   readonly #clock: Clock;
-  readonly #finish: (candidate: Candidate, failure: Failure | undefined) => void;
-  readonly #checks: AppendCheck[] = [];
+  readonly #checks: readonly AppendCheck[];
+  readonly #appender: BatchAppender;
   /** Waiting batches in arrival order. The first of each queue has a pending check. */
-  readonly #queues = new Map<string, Set<Waiter<Candidate>>>();
+  readonly #queues = new Map<string, Set<Waiter>>();
   /** The number of waiting batches that retain each request buffer. */
   readonly #payloads = new Map<Buffer, number>();
   #waitingBytes = 0;
 
-  /** `finish` is called once per batch. Without a failure, it must append before it returns. */
-  constructor(clock: Clock, finish: (candidate: Candidate, failure: Failure | undefined) => void) {
+  /** The checks run in the given order. */
+  constructor(clock: Clock, checks: readonly AppendCheck[], appender: BatchAppender) {
     this.#clock = clock;
-    this.#finish = finish;
+    this.#checks = checks;
+    this.#appender = appender;
   }
 
-  /** Checks run in the order in which they were added. */
-  addCheck(check: AppendCheck): void {
-    this.#checks.push(check);
-  }
-
-  submit(candidate: Candidate): void {
+  submit(candidate: AppendCandidate): void {
     const isBehind = this.#queues.size > 0 && this.#queues.has(queueKey(candidate));
     // Any other batch has not been held to the topic's limits, so it must not be appended later.
-    if (isBehind && isCertainlyNew(candidate.hosted.replica, candidate.header))
+    if (isBehind && isCertainlyNew(candidate.hosted.replica, candidate.verdict))
       return void this.#enqueue(candidate);
-    const verdict = this.#check(candidate);
-    if (verdict instanceof Promise) this.#resumeAfter(verdict, this.#enqueue(candidate));
-    else this.#finish(candidate, verdict);
+    const outcome = this.#check(candidate);
+    if (outcome instanceof Promise) this.#resumeAfter(outcome, this.#enqueue(candidate));
+    else this.#finish(candidate, outcome);
   }
 
-  #check(candidate: Candidate): ReturnType<AppendCheck> {
+  #check(candidate: AppendCandidate): ReturnType<AppendCheck> {
+    // The replica itself acknowledges or rejects any other batch.
+    if (!wouldBeAppended(candidate.hosted.replica, candidate.verdict)) return undefined;
     try {
-      if (!wouldBeAppended(candidate)) return undefined;
       for (const check of this.#checks) {
-        const verdict = check(candidate);
-        if (verdict !== undefined) return verdict;
+        const outcome = check(candidate);
+        if (outcome !== undefined) return outcome;
       }
       return undefined;
     } catch (caught) {
@@ -98,11 +79,18 @@ export class AppendGate<Candidate extends AppendCandidate> {
     }
   }
 
+  /** A retry of a batch that is in the log is acknowledged despite a failure. */
+  #finish(candidate: AppendCandidate, failure: Failure | undefined): void {
+    if (failure === undefined || isAlreadyWritten(candidate.verdict))
+      this.#appender.append(candidate);
+    else this.#appender.reject(candidate, failure);
+  }
+
   /** Rejects the batch and returns undefined if too much is waiting already. */
-  #enqueue(candidate: Candidate): Waiter<Candidate> | undefined {
+  #enqueue(candidate: AppendCandidate): Waiter | undefined {
     if (this.#waitingBytes >= limits.maxUnverifiedWriteBytes) {
       const message = `${this.#waitingBytes} bytes of writes are waiting for verification (limit ${limits.maxUnverifiedWriteBytes}); retry later`;
-      this.#reject(candidate, createFailure('OVERLOADED', { message }));
+      this.#finish(candidate, createFailure('OVERLOADED', { message }));
       return undefined;
     }
     const key = queueKey(candidate);
@@ -116,50 +104,44 @@ export class AppendGate<Candidate extends AppendCandidate> {
     return waiter;
   }
 
-  #resumeAfter(verdict: Promise<Failure | undefined>, waiter: Waiter<Candidate> | undefined): void {
-    void verdict.catch(notWritten).then((failure) => {
+  #resumeAfter(outcome: Promise<Failure | undefined>, waiter: Waiter | undefined): void {
+    void outcome.catch(notWritten).then((failure) => {
       if (waiter === undefined || !this.#isFirst(waiter)) return;
       if (failure === undefined) this.#drain(waiter.key);
       else this.#fail(waiter, failure);
     });
   }
 
-  #fail(waiter: Waiter<Candidate>, failure: Failure): void {
+  #fail(waiter: Waiter, failure: Failure): void {
     const wasFirst = this.#isFirst(waiter);
     this.#remove(waiter);
-    this.#reject(waiter.candidate, failure);
+    this.#finish(renewVerdict(waiter.candidate), failure);
     if (wasFirst) this.#drain(waiter.key);
-  }
-
-  /** Rejects a batch, unless it is a retry of one in the log, which the replica acknowledges. */
-  #reject(candidate: Candidate, failure: Failure): void {
-    const verdict = candidate.hosted.replica.log.checkSequence(candidate.header);
-    this.#finish(candidate, isAlreadyWritten(verdict) ? undefined : failure);
   }
 
   /** Finishes waiting batches, up to the next one with a pending check. */
   #drain(key: string): void {
     for (const waiter of this.#queues.get(key) ?? []) {
-      const verdict = this.#check(waiter.candidate);
-      if (verdict instanceof Promise) return this.#resumeAfter(verdict, waiter);
+      const outcome = this.#check(renewVerdict(waiter.candidate));
+      if (outcome instanceof Promise) return this.#resumeAfter(outcome, waiter);
       this.#remove(waiter);
-      this.#finish(waiter.candidate, verdict);
+      this.#finish(waiter.candidate, outcome);
     }
     this.#queues.delete(key);
   }
 
-  #isFirst(waiter: Waiter<Candidate>): boolean {
+  #isFirst(waiter: Waiter): boolean {
     const [first] = this.#queues.get(waiter.key) ?? [];
     return first === waiter;
   }
 
-  #remove(waiter: Waiter<Candidate>): void {
+  #remove(waiter: Waiter): void {
     waiter.timer.cancel();
     this.#queues.get(waiter.key)?.delete(waiter);
     this.#account(waiter.candidate, -1);
   }
 
-  #account({ payload, batch, header, write }: Candidate, change: 1 | -1): void {
+  #account({ payload, batch, header, write }: AppendCandidate, change: 1 | -1): void {
     const before = this.#payloads.get(payload) ?? 0;
     const after = before + change;
     if (after === 0) this.#payloads.delete(payload);
@@ -177,24 +159,9 @@ function queueKey({ hosted: { replica }, header }: AppendCandidate): string {
   return `${replica.topicId}/${replica.partition}/${header.producerId}`;
 }
 
-/** Deduplication comes before every check (rule idempotent-producers), so the replica handles all other batches. */
-function wouldBeAppended({ hosted: { replica }, header }: AppendCandidate): boolean {
-  const verdict = replica.isLeader ? replica.log.checkSequence(header) : undefined;
-  // The marker of the producer's previous transaction arrives while the next one is being verified.
-  if (verdict?.kind === 'rejected') return verdict.code === 'CONCURRENT_TRANSACTIONS';
-  return verdict?.kind === 'fresh';
-}
-
-/** Only a leader with loaded producer state can tell. Any other replica rejects the append itself. */
-export function isCertainlyNew(replica: Partition, header: BatchHeader): boolean {
-  const verdict = replica.isLeader ? replica.log.checkSequence(header) : undefined;
-  return verdict !== undefined && !isAlreadyWritten(verdict);
-}
-
-/** DUPLICATE_SEQUENCE means that the batch was written, but its offset is no longer remembered. */
-export function isAlreadyWritten(verdict: ProducerVerdict | undefined): boolean {
-  if (verdict?.kind === 'rejected') return verdict.code === 'DUPLICATE_SEQUENCE';
-  return verdict?.kind === 'duplicate';
+function renewVerdict(candidate: AppendCandidate): AppendCandidate {
+  candidate.verdict = checkSequence(candidate.hosted.replica, candidate.header);
+  return candidate;
 }
 
 /** Whatever the outcome of a check's own call, the batch was not appended. */

@@ -73,8 +73,12 @@ async function awaitOffsets(
   let result!: AwaitStoredResult;
   const check = (): boolean => {
     checkLeadership(replica, request);
-    const storedBy = replica.storedBy(request.endOffset);
-    result = { reached: isReached(replica, storedBy, request), storedBy, isrSize: replica.isrSize };
+    const storedBy = replica.status.storedBy(request.endOffset);
+    result = {
+      reached: isReached(replica, storedBy, request),
+      storedBy,
+      isrSize: replica.status.isrSize,
+    };
     return result.reached;
   };
   await waitUntil(check, {
@@ -82,7 +86,7 @@ async function awaitOffsets(
     pollMs: (elapsedMs) => Math.min(Math.max(minPollMs, elapsedMs / 4), maxPollMs),
     // Once the high watermark has passed the records, every later write would be a useless wake-up.
     subscribe: (wake) =>
-      replica.highWatermark < request.endOffset ? replica.onceChanged(wake) : undefined,
+      replica.highWatermark < request.endOffset ? replica.reader.onceChanged(wake) : undefined,
   });
   return result;
 }
@@ -93,7 +97,7 @@ function isReached(
   request: AwaitStoredRequest,
 ): boolean {
   if (request.replicas > 0) return storedBy.length >= request.replicas;
-  if (request.acks === 'leader') return storedBy.includes(replica.nodeId);
+  if (request.acks === 'leader') return storedBy.includes(replica.status.nodeId);
   return request.acks === 'none' || replica.highWatermark >= request.endOffset;
 }
 
@@ -144,8 +148,8 @@ async function attemptSemiSync(
     throw new HighwaterError(result.code, errorTable[result.code].description);
   return {
     reached: false,
-    storedBy: replica.storedBy(request.endOffset),
-    isrSize: replica.isrSize,
+    storedBy: replica.status.storedBy(request.endOffset),
+    isrSize: replica.status.isrSize,
   };
 }
 
@@ -195,8 +199,9 @@ function checkLeadership(replica: Partition, request: AwaitStoredRequest): void 
 /** An epoch has only one leader, so a matching epoch at the offset identifies the same records. */
 function hasRecords(replica: Partition, { endOffset, leaderEpoch }: AwaitStoredRequest): boolean {
   // Deleted records were committed. Their epoch history is gone, so they cannot be checked.
-  if (endOffset <= replica.localStartOffset) return true;
+  if (endOffset <= replica.reader.localStartOffset) return true;
   return (
-    endOffset <= replica.logEndOffset && replica.epochAt(offset(endOffset - 1)) === leaderEpoch
+    endOffset <= replica.logEndOffset &&
+    replica.reader.epochAt(offset(endOffset - 1)) === leaderEpoch
   );
 }

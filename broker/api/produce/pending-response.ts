@@ -32,12 +32,12 @@ export class PendingResponse {
   /** Counts the request's writes as pending until the response. */
   constructor(
     services: ResponseServices,
-    { requestId = 0, partitions, kafkaProducer }: ProduceRequest,
+    { requestId = 0, partitions, policy }: ProduceRequest,
     pending: PendingWrites,
     respond: ProduceCallback,
   ) {
     this.startMs = services.clock.now();
-    this.sequenced = kafkaProducer === undefined ? undefined : partitions.map(toSequenced);
+    this.sequenced = policy?.resumes === undefined ? undefined : partitions.map(toSequenced);
     this.#services = services;
     this.#pending = pending;
     this.#respond = respond;

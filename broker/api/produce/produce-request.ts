@@ -5,25 +5,14 @@ import type { PartitionRef, TopicIdPartition } from '../../../proto/model/ids.ts
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { PlainRecord } from '../../../proto/records/record-writer.ts';
 import type { Receipt } from '../../replication/core/effects.ts';
-
-/**
- * A Kafka producer is `overlapping` if it may write to a new leader while earlier batches are in flight
- * to the old one. Both kinds get allowances that Highwater's own client does not need:
- *
- * - Each topic's `kafka.acks.one` replaces `acks=leader`, because they cannot ask for `semi-sync`.
- * - A producer that a partition has forgotten continues its sequence, because it cannot start a new epoch.
- *   A retry of a forgotten batch is then written twice. A gap behind a refused batch is retriable. See `RetryOrder`.
- * - A busy log holds up the connection's writes, instead of failing them with OVERLOADED. Kafka has no
- *   such error, and its producers lose the records if they use `acks=0` or no retries.
- */
-type KafkaProducer = 'sequential' | 'overlapping';
+import type { ProducePolicy } from './produce-policy.ts';
 
 export interface ProduceRequest {
   /** A correlation ID for a stream of requests, echoed in the response. Defaults to 0. */
   readonly requestId?: number;
   readonly acks: Acks;
-  /** Set for a request in Kafka's protocol. */
-  readonly kafkaProducer?: KafkaProducer;
+  /** Defaults to `highwaterPolicy`. */
+  readonly policy?: ProducePolicy;
   /** Set by a listener that waits for the quota with a `Throttle`, to keep its requests in order. */
   readonly hasPassedThrottle?: boolean;
   readonly timeoutMs: number;

@@ -42,7 +42,8 @@ import type { Operation } from '../../security/authorizer.ts';
 import type { ProducerDescription } from '../../storage/core/producer-state.ts';
 import { type ApiDependencies, checkClientName, checkGroupName } from '../admission.ts';
 import { lookUpTopic } from '../hosted-partitions.ts';
-import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
+import type { AppendCheck } from '../produce/append-gate.ts';
+import type { AppendCandidate } from '../produce/batch-appender.ts';
 import { refuseIfClosed } from '../produce/closed-topics.ts';
 import { nextTurn, type RequestContext } from '../request.ts';
 
@@ -249,7 +250,7 @@ export class TransactionApi {
     const found = this.#options.admission.findPartition(context, 'read', ref);
     if (found.kind === 'failed') return found.failure;
     return (
-      found.replica.log.describeProducers() ??
+      found.replica.log.producers.current?.describe() ??
       createFailure('LEADER_NOT_AVAILABLE', {
         message: 'the replica is still loading its producer state',
       })

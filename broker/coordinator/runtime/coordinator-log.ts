@@ -12,6 +12,7 @@ import { runSteps } from '../../../proto/runtime/sliced-work.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { endOffsetOf } from '../../replication/batch-offsets.ts';
 import type { Partition } from '../../replication/partition.ts';
+import { fresh } from '../../storage/core/producer-state.ts';
 
 /** One partition of an internal topic during one leader epoch: replayed once, then appended to. */
 export interface CoordinatorLog {
@@ -68,13 +69,13 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
   }
 
   get blockedBy(): AppendBlocker | undefined {
-    if (!this.#replica.isLeader || this.#replica.isUnderMinIsr) return 'NOT_ENOUGH_REPLICAS';
-    const code = this.#replica.log.checkAppend(probeBytes);
+    if (!this.#replica.isLeader || this.#replica.status.isUnderMinIsr) return 'NOT_ENOUGH_REPLICAS';
+    const code = this.#replica.log.capacity.checkAppend(probeBytes);
     return code === 'DISK_FULL' || code === 'OVERLOADED' ? code : undefined;
   }
 
   get isDiskFull(): boolean {
-    return !this.#replica.log.hasSpaceFor(probeBytes);
+    return !this.#replica.log.capacity.hasSpaceFor(probeBytes);
   }
 
   async load(onRecord: (record: RecordCursor) => void): Promise<void> {
@@ -82,7 +83,8 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
     const lane = schedulerOf(this.#clock).background;
     await this.#waitUntilCommitted();
     for (let next = this.#replica.log.logStartOffset; this.isLeader && next < end;) {
-      const buffers = await this.#replica.log.read(next, { maxBytes: loadSliceBytes, upTo: end });
+      const range = { from: next, maxBytes: loadSliceBytes, upTo: end };
+      const { buffers } = await this.#replica.reader.read(range);
       if (buffers.length === 0) break;
       beginActivity('coordinator-load');
       for (const buffer of buffers) await runSteps(lane, readRecords(buffer, onRecord));
@@ -102,8 +104,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
     const header = readBatchHeader(batch, 0);
     invariant(header.kind === 'batch', 'a coordinator batch must have a valid header');
     const deadlineMs = this.#clock.now() + appendTimeoutMs;
-    const options = { acks: 'all', deadlineMs, expectedOffset: undefined } as const;
-    this.#replica.produce(batch, header, options, (result) => {
+    this.#replica.produce({ batch, header, verdict: fresh, acks: 'all', deadlineMs }, (result) => {
       const failure = result.kind === 'failed' ? result.code : undefined;
       if (failure !== 'NOT_ENOUGH_REPLICAS_AFTER_APPEND') return done(failure);
       void this.#waitUntilCommitted().then(() =>
@@ -118,7 +119,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
     return waitUntil(() => !this.isLeader || this.#replica.highWatermark >= end, {
       clock: this.#clock,
       deadlineMs: Number.POSITIVE_INFINITY,
-      subscribe: (wake) => this.#replica.onceChanged(wake),
+      subscribe: (wake) => this.#replica.reader.onceChanged(wake),
     });
   }
 }

@@ -383,10 +383,10 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
     this.#watched.add(replica);
     const onChange = (): void => {
       if (this.#isClosed || replica.isStopped) this.#watched.delete(replica);
-      else replica.onceChanged(onChange);
+      else replica.reader.onceChanged(onChange);
       this.#reconcile(replica);
     };
-    replica.onceChanged(onChange);
+    replica.reader.onceChanged(onChange);
   }
 
   /** Closes or loads the replica's coordinator to match its leadership. */

@@ -92,7 +92,7 @@ export function partitionHost({ clock, image, replicas }: PartitionHostOptions):
     *unresolved() {
       for (const replica of replicas()?.replicas() ?? []) {
         if (!replica.isLeader) continue;
-        for (const open of replica.log.openTransactions() ?? [])
+        for (const open of [...(replica.log.transactions.open?.values() ?? [])])
           yield [partitionParticipant(replica).key, toUnresolved(open)];
       }
     },
@@ -107,12 +107,13 @@ function partitionStore(replica: Partition, term: object, clock: Clock): Partici
   return {
     term,
     unresolved(producer) {
-      const open = replica.log.openTransaction(producer);
-      if (open === 'unknown')
+      const all = replica.log.transactions.open;
+      if (all === undefined)
         throw new HighwaterError(
           'LEADER_NOT_AVAILABLE',
           'the leader is still loading its producer state',
         );
+      const open = all.get(producer);
       return open && toUnresolved(open);
     },
     applyMarker: (marker) =>

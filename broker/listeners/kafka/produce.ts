@@ -11,6 +11,7 @@ import type { Acks } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../../proto/model/ids.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
+import { kafkaPolicy, sequentialKafkaPolicy } from '../../api/produce/produce-policy.ts';
 import type {
   PartitionWrite,
   ProduceResponse,
@@ -50,10 +51,7 @@ const leaderAckTimeoutMs = 30_000;
 const maxThrottleTimeMs = 30_000;
 /** From this version on, a write adds its partition to the transaction (KIP-890). */
 const firstTv2Version = 12;
-/**
- * Older versions come from clients, such as kafkajs, with one batch in flight or one broker at a time.
- * kafkajs must not be made to retry needlessly, because it then partitions its records anew.
- */
+/** Clients with older versions get `sequentialKafkaPolicy`. */
 const firstOverlappingVersion = 8;
 /** The first version whose clients know TRANSACTION_ABORTABLE. */
 const firstAbortableVersion = 11;
@@ -140,7 +138,7 @@ function produce(
   }
   const pending = api.produce.produce(context, {
     acks,
-    kafkaProducer: context.version >= firstOverlappingVersion ? 'overlapping' : 'sequential',
+    policy: context.version >= firstOverlappingVersion ? kafkaPolicy : sequentialKafkaPolicy,
     hasPassedThrottle: true,
     timeoutMs: acks === 'all' ? Math.max(0, request.timeoutMs) : leaderAckTimeoutMs,
     partitions,

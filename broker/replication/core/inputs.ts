@@ -17,7 +17,7 @@ import type {
   PartitionEpoch,
 } from '../../../proto/model/offset.ts';
 import type { EpochHistory } from '../../storage/core/epoch-history.ts';
-import type { ProducerRejection } from '../../storage/core/producer-state.ts';
+import type { SequenceVerdict } from '../../storage/core/producer-state.ts';
 import type { OpenResponse } from './effects.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import type { UploadedLog } from './uploaded-log.ts';
@@ -76,21 +76,12 @@ export interface Produce {
   readonly deadlineMs: number;
   readonly nowMs: number;
   /** The result of the sequence check, which reflects every earlier append. */
-  readonly verdict: ProducerVerdict;
+  readonly verdict: SequenceVerdict;
   /** For a conditional append: reject unless this is the log end offset. */
   readonly expectedOffset: Offset | undefined;
   /** True if free space is below the reserve. Known before the append, so nothing is written. */
   readonly isDiskFull: boolean;
 }
-
-/**
- * The result of the idempotence check (rules remember-five-batches and reject-sequence-gaps). Always
- * `fresh` without a producer ID.
- */
-export type ProducerVerdict =
-  | { readonly kind: 'fresh' }
-  | { readonly kind: 'duplicate'; readonly baseOffset: Offset; readonly endOffset: Offset }
-  | { readonly kind: 'rejected'; readonly code: ProducerRejection };
 
 /** Everything below `end` is stored: flushed, or just written if the topic has `flush=os`. */
 export interface LogStored {

@@ -12,7 +12,6 @@ import { epochAt } from '../../storage/core/epoch-history.ts';
 import type { Effect } from './effects.ts';
 import { maybeRecover, semiSyncEnd } from './semi-sync.ts';
 import type { Leader, PartitionState, Waiter } from './state.ts';
-import { countedEnd } from './watermark.ts';
 
 /** Inserts a waiter in offset order. Only duplicates land before the tail. */
 export function enqueue(queue: Waiter[], waiter: Waiter): void {
@@ -49,7 +48,7 @@ export function acknowledge(
     endOffset,
     // If the batch's base offset has been deleted, its remainder belongs to the oldest epoch.
     leaderEpoch: epochAt(epochs, baseOffset) ?? epochs[0]?.epoch ?? leader.epoch,
-    storedBy: storedBy(state, leader, endOffset),
+    storedBy: storedBy(state, endOffset),
     isrSize: leader.committed.isr.length,
     isFallback,
     isDuplicate,
@@ -123,7 +122,7 @@ function trackFirstExpired(state: PartitionState, leader: Leader): void {
   const { semiSync, waiting, nowMs } = leader;
   const wanted = state.metadata?.settings.semiSyncReplicas ?? 0;
   const end = semiSync.firstExpired?.endOffset;
-  if (end !== undefined && storedBy(state, leader, end).length < wanted) return;
+  if (end !== undefined && storedBy(state, end).length < wanted) return;
   semiSync.firstExpired = waiting.semiSync.find(
     ({ deadlineMs, fallbackAtMs }) => deadlineMs <= nowMs && fallbackAtMs < Infinity,
   );
@@ -142,7 +141,7 @@ function fallBackIfOverdue(state: PartitionState, leader: Leader, effects: Effec
   if (!isLate) return;
   if (semiSync.fallbackUntil === undefined) {
     semiSync.fallbackUntil = state.log.logEndOffset;
-    const holders = storedBy(state, leader, state.log.storedEnd);
+    const holders = storedBy(state, state.log.storedEnd);
     effects.push({ kind: 'event', event: { event: 'semi-sync-degraded', storedBy: holders } });
   }
   acknowledgeFallback(state, leader, effects);
@@ -165,11 +164,11 @@ function fail(token: number, code: ErrorCode, effects: Effect[]): void {
   });
 }
 
-function storedBy(state: PartitionState, leader: Leader, end: Offset): NodeId[] {
-  const holders: NodeId[] = state.log.storedEnd >= end ? [state.self] : [];
-  for (const node of leader.followers.keys()) {
-    const stored = countedEnd(state, leader, node);
-    if (stored !== undefined && stored >= end) holders.push(node);
-  }
+/** The replicas known to have stored everything below `end`, this one first. */
+export function storedBy({ self, log, role }: PartitionState, end: Offset): NodeId[] {
+  const holders: NodeId[] = log.storedEnd >= end ? [self] : [];
+  if (role.kind !== 'leader') return holders;
+  for (const [node, { storedEnd }] of role.followers)
+    if (storedEnd !== undefined && storedEnd >= end) holders.push(node);
   return holders;
 }

@@ -121,7 +121,7 @@ export class ReplicaReceiver {
     if (slot === undefined || slot.stream !== effect.stream) return;
     const { stream, leaderEpoch, logEndOffset, storedEnd, logStartOffset } = effect;
     const { number } = slot;
-    const isUnread = !replica.hasReaders;
+    const isUnread = !replica.reader.hasReaders;
     this.#reports.set(number, {
       slot: number,
       stream,
@@ -239,7 +239,7 @@ export class ReplicaReceiver {
       const slot = this.#slots.get(entry.slot);
       if (slot?.stream !== entry.stream) continue;
       const { stream, leaderEpoch, baseOffset, highWatermark } = entry;
-      if (slot.replica.log.checkAppend(bytes.length, 'markers') === 'OVERLOADED') {
+      if (slot.replica.log.capacity.checkAppend(bytes.length, 'markers') === 'OVERLOADED') {
         // The log is backlogged or is replaying its producers, and a rejected append would fail it.
         // Drop the batches and reopen the stream instead.
         slot.replica.step({ kind: 'stream-closed', stream });
@@ -261,7 +261,7 @@ export class ReplicaReceiver {
         );
         return backlogged;
       }
-      if (slot.replica.log.isBacklogged) backlogged.push(slot.replica);
+      if (slot.replica.log.capacity.isBacklogged) backlogged.push(slot.replica);
     }
     return backlogged;
   }
@@ -272,7 +272,7 @@ export class ReplicaReceiver {
       this.#link.consumed(bytes);
       return;
     }
-    void Promise.all(backlogged.map((replica) => replica.log.drained())).then(() =>
+    void Promise.all(backlogged.map((replica) => replica.log.capacity.drained())).then(() =>
       this.#link.consumed(bytes),
     );
   }
@@ -335,7 +335,7 @@ class LogStartFollower {
     let isWarned = false;
     for (let next = this.#take(); next !== undefined; next = this.#take()) {
       try {
-        await this.#replica.deleteRecords(next.start);
+        await this.#replica.retention.deleteRecords(next.start);
       } catch (error) {
         const text = 'Could not apply a record deletion from the leader; retrying.';
         if (!isWarned) logger.warn('delete-failed', text, { error });
@@ -359,7 +359,7 @@ class LogStartFollower {
 function seedProducers({ log }: Replica, encoded: Uint8Array | undefined): void {
   // Copied, because the snapshot would otherwise retain the whole frame.
   const snapshot = encoded && decodeProducers(Buffer.from(encoded));
-  if (snapshot !== undefined) log.seedProducers(snapshot);
+  if (snapshot !== undefined) log.producers.seed(snapshot);
 }
 
 /** Returns undefined for a response that this version does not understand. */

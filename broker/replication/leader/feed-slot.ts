@@ -16,22 +16,27 @@ import {
   type BrokerEpoch,
   type LeaderEpoch,
   leaderEpoch,
+  minOffset,
   type Offset,
   offset,
 } from '../../../proto/model/offset.ts';
 import { Queue } from '../../../proto/model/primitives/queue.ts';
 import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
+import type { PartitionLog } from '../../storage/log/partition-log.ts';
 import { encodeProducers } from '../../storage/log-metadata.ts';
 import { baseOffsetOf } from '../batch-offsets.ts';
-import type { LogSubscriber, Replica } from '../replica.ts';
-import type { ReplicaLog } from '../replica-log.ts';
+import type { Replica } from '../replica.ts';
+import type { LogSubscriber } from './log-subscribers.ts';
 
 /**
  * The maximum bytes per partition that are sent but not yet reported as received. At 80 ms that is
  * 100 MB/s, more than a producer's five batches in flight can supply.
  */
 const windowBytes = 8 * 1024 * 1024;
+
+/** The most recent producers of a partition that a new replica is told about. */
+const maxSeededProducers = 1_000;
 
 /** The stream that owns a slot. */
 export interface SlotFeed {
@@ -82,7 +87,7 @@ export class FeedSlot implements LogSubscriber {
     this.replica = replica;
     this.stream = stream;
     this.brokerEpoch = brokerEpoch;
-    replica.addSubscriber(this);
+    replica.subscribers.add(this);
   }
 
   get isStarted(): boolean {
@@ -166,9 +171,9 @@ export class FeedSlot implements LogSubscriber {
    * readable, so as the next leader it must recognize their retries although it never copies them.
    */
   producersBelow(from: Offset): Buffer | 'loading' | undefined {
-    const { log } = this.replica;
-    if (!this.#isFollowerEmpty || log.remote === undefined || from === 0) return undefined;
-    const snapshot = log.producersBelow(from);
+    const { log, reader } = this.replica;
+    if (!this.#isFollowerEmpty || reader.remote === undefined || from === 0) return undefined;
+    const snapshot = log.producers.current?.snapshotBelow(from, maxSeededProducers);
     return snapshot === undefined ? 'loading' : encodeProducers(snapshot);
   }
 
@@ -189,12 +194,12 @@ export class FeedSlot implements LogSubscriber {
   }
 
   /** `hasLeft` means that the follower closed the slot deliberately. */
-  close(hasLeft: boolean): void {
+  close(hasLeft: boolean, nowMs: number): void {
     this.stop();
     const { replica, brokerEpoch, stream } = this;
     const { follower } = this.#feed;
-    const { nowMs } = replica;
-    replica.removeSubscriber(this);
+
+    replica.subscribers.remove(this);
     replica.step({ kind: 'follower-closed', follower, brokerEpoch, stream, nowMs, hasLeft });
   }
 
@@ -259,11 +264,11 @@ export class FeedSlot implements LogSubscriber {
     const from = this.#nextOffset;
     this.#fetched = undefined;
     if (from >= log.logStartOffset)
-      return fetched ?? log.borrowLocal(from, { maxBytes, upTo: log.logEndOffset });
+      return fetched ?? log.read({ from, maxBytes, upTo: log.logEndOffset });
     // Below the log start offset, only the batch that contains it can still be sent.
     if (from !== this.#firstBatchOffset) return undefined;
     const read =
-      fetched ?? log.borrowLocal(log.logStartOffset, { maxBytes, upTo: log.logEndOffset });
+      fetched ?? log.read({ from: log.logStartOffset, maxBytes, upTo: log.logEndOffset });
     if (read instanceof Promise) return read;
     const first = read.buffers[0];
     return first !== undefined && baseOffsetOf(first) === from ? read : undefined;
@@ -320,7 +325,7 @@ export class FeedSlot implements LogSubscriber {
  * Undefined means that the follower's end or the log start offset can be used as it is.
  */
 export function findFirstBatch(
-  log: ReplicaLog,
+  log: PartitionLog,
   { lastEpoch, logEnd }: Pick<OpenReplica, 'lastEpoch' | 'logEnd'>,
 ): Promise<Offset | undefined> | undefined {
   const start = log.logStartOffset;
@@ -328,9 +333,18 @@ export function findFirstBatch(
     // An empty follower beyond this log's end has to restart its log anyway.
     if (logEnd > log.logEndOffset) return undefined;
     const at = logEnd > start ? logEnd : start;
-    return at > 0 ? log.baseOf(at) : undefined;
+    return at > 0 ? baseOf(log, at) : undefined;
   }
   // Compaction may have merged empty batches across both the follower's end and the log start.
-  if (logEnd < start) return log.baseOf(start).then((base) => (base < logEnd ? undefined : base));
-  return lastEpoch < (log.epochs[0]?.epoch ?? 0) ? log.baseOf(start) : undefined;
+  if (logEnd < start) return baseOf(log, start).then((base) => (base < logEnd ? undefined : base));
+  return lastEpoch < (log.epochs[0]?.epoch ?? 0) ? baseOf(log, start) : undefined;
+}
+
+/** The base offset of the batch that contains `at`. It may lie below the log start offset. */
+async function baseOf(log: PartitionLog, at: Offset): Promise<Offset> {
+  if (at >= log.logEndOffset) return at;
+  const read = await log.read({ from: at, maxBytes: 1, upTo: log.logEndOffset });
+  const base = read.buffers[0] === undefined ? at : baseOffsetOf(read.buffers[0]);
+  read.release();
+  return minOffset(base, at);
 }

@@ -93,7 +93,8 @@ export class FollowerFeed implements SlotFeed {
     const result = encodeOpenResponse(response, slot);
     this.#responses.push({ slot: slot.number, stream, leaderEpoch, result });
     if (result?.kind === 'start' && response.kind === 'start') {
-      const end = replica.additions?.get(this.follower)?.logEndOffset ?? replica.log.logEndOffset;
+      const end =
+        replica.status.additions?.get(this.follower)?.logEndOffset ?? replica.log.logEndOffset;
       const throttledBelow = this.#options.isThrottled(replica) ? end : offset(0);
       slot.start(response.from, leaderEpoch, throttledBelow);
       this.#scheduler.add(slot);
@@ -159,7 +160,7 @@ export class FollowerFeed implements SlotFeed {
     // The follower learned the election result first. Wait for it instead of rejecting, which would
     // make the follower back off and delay every acknowledgement.
     if (role.kind === 'electing' && role.epoch === open.leaderEpoch)
-      replica.onceChanged(() => this.#beginOpen(slot, open));
+      replica.reader.onceChanged(() => this.#beginOpen(slot, open));
     else this.#beginOpen(slot, open);
   }
 
@@ -188,7 +189,7 @@ export class FollowerFeed implements SlotFeed {
     if (slot === undefined) return;
     this.#slots.delete(number);
     this.#byReplica.delete(slot.replica);
-    slot.close(hasLeft);
+    slot.close(hasLeft, this.#options.clock.now());
   }
 
   get #retainsTooMuch(): boolean {

@@ -2,11 +2,12 @@
  * Turns the successor named in the metadata into one leadership transfer in the core. The same
  * metadata is applied repeatedly, and must not restart a transfer that has timed out.
  */
-import type { PartitionState as CommittedState } from '../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
 import { waitsToLead } from '../core/roles.ts';
 import type { Replica } from '../replica.ts';
+import type { Assignment } from '../replica-status.ts';
 import type { ReplicationStreams } from '../replication-streams.ts';
 
 /**
@@ -17,7 +18,7 @@ import type { ReplicationStreams } from '../replication-streams.ts';
  */
 const transferTimeoutMs = 1_000;
 
-type Assignment = Pick<CommittedState, 'successor' | 'replicas' | 'removing'>;
+type Node = { readonly clock: Clock; readonly streams: ReplicationStreams };
 
 export class TransferTracker {
   #stopWaiting: (() => void) | undefined;
@@ -30,13 +31,13 @@ export class TransferTracker {
    * otherwise lead without followers. Until then appends continue, and the controller eventually
    * withdraws the transfer. The check is skipped if the successor will be the only replica.
    */
-  update(replica: Replica, assignment: Assignment, streams: ReplicationStreams): void {
+  update(replica: Replica, assignment: Assignment, node: Node): void {
     const { role } = replica.state;
     const { successor, replicas, removing } = assignment;
     this.#stopWaiting?.();
     // A replica elected during a truncation starts to lead later, without any new metadata.
     this.#stopWaiting = waitsToLead(replica.state)
-      ? replica.onceChanged(() => this.update(replica, assignment, streams))
+      ? replica.reader.onceChanged(() => this.update(replica, assignment, node))
       : undefined;
     const current = this.#current;
     if (role.kind !== 'leader' || successor === undefined) {
@@ -50,10 +51,14 @@ export class TransferTracker {
     this.#current = transfer;
     const begin = (): void => {
       if (this.#current !== transfer) return;
-      replica.step({ kind: 'transfer', successor, deadlineMs: replica.nowMs + transferTimeoutMs });
+      replica.step({
+        kind: 'transfer',
+        successor,
+        deadlineMs: node.clock.now() + transferTimeoutMs,
+      });
     };
-    const needsFollowers = replicas.some((node) => node !== successor && !removing.includes(node));
-    if (needsFollowers) streams.whenReachable(successor, begin);
+    const needsFollowers = replicas.some((id) => id !== successor && !removing.includes(id));
+    if (needsFollowers) node.streams.whenReachable(successor, begin);
     else begin();
   }
 }

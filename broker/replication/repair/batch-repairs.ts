@@ -50,7 +50,6 @@ interface RepairHost {
   whileClosed(log: PartitionLog, task: () => Promise<boolean>): Promise<boolean>;
   /** Called with the ranges that an attempt has left. */
   onAttempt(log: PartitionLog, unrepaired: readonly UnrepairedRange[]): void;
-  onReadError(log: PartitionLog, error: unknown): void;
 }
 
 interface Job {
@@ -133,24 +132,28 @@ export class BatchRepairs {
   async serve(request: CopyBatchesRequest): Promise<CopyBatchesResponse> {
     const log = this.#host.image() && this.#options.logs.get(request);
     if (log === undefined) return noCopy;
-    const { highWatermark, rewrites } = log;
+    const { highWatermark } = log;
+    const { rewrites } = log.files;
     const version = this.#mayReplaceOthers(log) ? `${this.#options.brokerEpoch}/${rewrites}` : '';
     const response = { ...noCopy, highWatermark, isCompacted: isCompacted(log), version };
     const isInLog = request.offset >= log.logStartOffset && request.offset < log.logEndOffset;
     if (!isInLog || epochAt(log.epochs, request.offset) !== request.leaderEpoch)
       return { ...response, status: 'absent' };
     const intact = await this.#readIntact(log, request);
-    if (log.rewrites !== rewrites) return { ...response, status: 'unspecified' };
+    if (log.files.rewrites !== rewrites) return { ...response, status: 'unspecified' };
     return typeof intact === 'object'
       ? { ...response, status: 'intact', ...intact }
       : { ...response, status: 'damaged', nextIntactOffset: intact };
   }
 
   /** A log from before an unclean election may have compacted a record whose successor was lost. */
-  #mayReplaceOthers({ key, awaitsBatches, verifiedEpoch, epochs }: PartitionLog): boolean {
+  #mayReplaceOthers({ key, integrity, metadata, epochs }: PartitionLog): boolean {
     const partition = this.#host.image()?.topics.get(key.topicId)?.partitions.get(key.partition);
-    if (partition === undefined || awaitsBatches) return false;
-    return !predatesUncleanElection(agreedEpoch(verifiedEpoch, epochs), partition.uncleanEpoch);
+    if (partition === undefined || integrity.awaitsBatches) return false;
+    return !predatesUncleanElection(
+      agreedEpoch(metadata.verifiedEpoch, epochs),
+      partition.uncleanEpoch,
+    );
   }
 
   async #readIntact(
@@ -159,15 +162,15 @@ export class BatchRepairs {
   ): Promise<IntactBatches | Offset | undefined> {
     const [from, maxBytes] = [request.offset, Math.min(request.maxBytes, maxCopyBytes)];
     // An ordinary read would not say that these batches are doubtful.
-    const precedesDamage = log.damagedRanges.some(
+    const precedesDamage = log.integrity.damagedRanges.some(
       (range) => from < range.from && isInFirstBlock(range.segment.baseOffset, range.position),
     );
     try {
       const upTo = precedesDamage ? from : log.logEndOffset;
       const read = await log.read({ from, maxBytes, upTo });
       if (read.bytes > 0) return { batches: Buffer.concat(read.buffers), isDoubtful: false };
-    } catch (error) {
-      this.#host.onReadError(log, error);
+    } catch {
+      // The log has reported the error. The intact batches can still be read from its files.
     }
     return this.#options.logs.repair(log, (files) => files.readIntact(from, maxBytes));
   }
@@ -188,7 +191,7 @@ export class BatchRepairs {
     if (log.isClosed || this.#host.image() === undefined) return void this.#jobs.delete(log);
     if (unrepaired !== undefined) {
       this.#report(log, unrepaired, job.unrepaired);
-      log.damagedRanges = job.unrepaired = unrepaired;
+      log.integrity.damagedRanges = job.unrepaired = unrepaired;
       // More damage may have been reported meanwhile.
       if (job.suspected === suspected) {
         this.#host.onAttempt(log, unrepaired);
@@ -276,7 +279,7 @@ async function copyUploaded(
 ): Promise<CopyBatchesResponse> {
   const below = offset(remote.deletableEnd);
   if (from < remote.startOffset || from >= below) return { ...noCopy, status: 'absent' };
-  const { buffers } = await remote.read(from, { maxBytes, upTo: below });
+  const { buffers } = await remote.read({ from, maxBytes, upTo: below });
   return { ...noCopy, status: 'intact', batches: Buffer.concat(buffers) };
 }
 

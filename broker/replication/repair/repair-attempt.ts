@@ -13,8 +13,9 @@ import {
 } from '../../storage/core/damaged-ranges.ts';
 import { epochAt } from '../../storage/core/epoch-history.ts';
 import { FileSystemError } from '../../storage/disk/file-system.ts';
+import type { LogOrigin } from '../../storage/log/log-integrity.ts';
 import type { LogRepair } from '../../storage/log/log-repair.ts';
-import type { LogOrigin, PartitionLog } from '../../storage/log/partition-log.ts';
+import type { PartitionLog } from '../../storage/log/partition-log.ts';
 import {
   type Copy,
   findObstacle,
@@ -96,7 +97,7 @@ export class RepairAttempt {
       this.#completeFrom = Math.max(this.#completeFrom, rest.to);
     }
     if (this.#isCompacted && !wasCompacted) return this.run(suspected);
-    if (unrepaired.length === 0 && this.#log.isTruncating) await this.#files.reload();
+    if (unrepaired.length === 0 && this.#log.truncation.isRunning) await this.#files.reload();
     for (const range of unrepaired.toReversed()) {
       if (this.#hasChangedFiles) break;
       if (range.obstacle === 'unusable')
@@ -104,7 +105,7 @@ export class RepairAttempt {
       if (range.obstacle === 'lost') await this.#spliceEnd(range);
     }
     // Waits for a truncation in progress, whose half-removed files look damaged.
-    const isCurrent = await this.#log.runOperation(() => Promise.resolve(this.#files.isCurrent));
+    const isCurrent = await this.#log.operations.run(() => Promise.resolve(this.#files.isCurrent));
     if (this.#hasChangedFiles || !isCurrent) return 'changed';
     return unrepaired.map((range) => ({ ...range, mayHaveCopy: this.#silent.size > 0 }));
   }
@@ -124,7 +125,7 @@ export class RepairAttempt {
 
   async #survey(suspected: readonly Span[]): Promise<DamagedRange[]> {
     const ranges: DamagedRange[] = [];
-    let completeFrom = this.#log.cleanedTo;
+    let completeFrom = this.#log.rewriter.cleanedTo;
     for (const segment of this.#files.segments) {
       const { baseOffset, endOffset } = segment;
       const isSuspected = suspected.some(({ from, to }) => from < endOffset && baseOffset < to);
@@ -168,7 +169,7 @@ export class RepairAttempt {
   async #leadsNowhere({ segment }: DamagedRange): Promise<boolean> {
     const { leader, nodes } = this.#peers;
     const source = nodes.find((node) => node === leader);
-    if (source === undefined || !this.#log.awaitsBatches) return false;
+    if (source === undefined || !this.#log.integrity.awaitsBatches) return false;
     const from = offset(Math.max(0, segment.endOffset - 1));
     const replies = new Map<NodeId, CopyReply>();
     const last = await this.#fetch(source, { from, to: offset(from + 1) }, 1, replies);
@@ -380,12 +381,12 @@ export class RepairAttempt {
 
 /** Whether the log may differ from other replicas of the same history. */
 export function isCompacted(log: PartitionLog): boolean {
-  return log.config.compaction !== undefined || log.cleanedTo > 0;
+  return log.metadata.config.compaction !== undefined || log.rewriter.cleanedTo > 0;
 }
 
 /** Whether the log's records must be replaced before it can follow the current leader. */
 export function isOutdated(
-  { origin, logStartOffset, logEndOffset }: PartitionLog,
+  { integrity: { origin }, logStartOffset, logEndOffset }: PartitionLog,
   { leaderEpoch }: { readonly leaderEpoch: LeaderEpoch },
 ): boolean {
   const isMarked = origin?.kind === 'outdated' && origin.leaderEpoch === leaderEpoch;

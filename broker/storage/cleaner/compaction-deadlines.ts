@@ -29,7 +29,7 @@ export class CompactionDeadlines {
 
   /** Returns false if no record from `dirtyFrom` on can be overdue. Does not load the log. */
   mayBeOverdue(log: PartitionLog, dirtyFrom: number): boolean {
-    if (log.config.compaction?.maxLagMs === undefined || log.logEndOffset <= dirtyFrom)
+    if (log.metadata.config.compaction?.maxLagMs === undefined || log.logEndOffset <= dirtyFrom)
       return false;
     const known = this.#dirtySince.get(log);
     return known?.offset !== dirtyFrom || this.#isOverdue(log, known.atMs);
@@ -38,7 +38,7 @@ export class CompactionDeadlines {
   /** Resolves to true if a record is overdue, after rolling the active segment if it has one. */
   async rollIfOverdue(log: PartitionLog, dirtyFrom: number): Promise<boolean> {
     if (!this.mayBeOverdue(log, dirtyFrom)) return false;
-    const segments = await log.segments();
+    const segments = await log.files.load();
     const { active } = segments;
     const first = segments.floor(dirtyFrom) ?? active;
     const known = this.#dirtySince.get(log);
@@ -48,10 +48,13 @@ export class CompactionDeadlines {
     if (!this.#isOverdue(log, atMs)) return false;
     if (first === active || this.#isOverdue(log, await this.#firstArrival(log, segments, active))) {
       this.#lastRoll.set(log, { offset: log.logEndOffset, atMs: this.#context.expiryTime() });
-      await log.roll();
-    } else if (!log.isActive && log.checkpointEnd.segmentBase < active.baseOffset) {
+      await log.rewriter.roll();
+    } else if (
+      !log.metadata.isActive &&
+      log.metadata.checkpointEnd.segmentBase < active.baseOffset
+    ) {
       // The last roll could not create its file, and no checkpoint completes it for an idle log.
-      await log.roll();
+      await log.rewriter.roll();
     }
     return true;
   }
@@ -65,7 +68,7 @@ export class CompactionDeadlines {
   }
 
   #isOverdue(log: PartitionLog, arrivedMs: number): boolean {
-    const maxLagMs = log.config.compaction?.maxLagMs;
+    const maxLagMs = log.metadata.config.compaction?.maxLagMs;
     return maxLagMs !== undefined && this.#context.expiryTime() - arrivedMs >= maxLagMs;
   }
 }

@@ -90,22 +90,22 @@ export class LogCompactor {
 
   /** Returns false if no pass can be due. Does not load the log. */
   mayCompact(log: PartitionLog, mayDropTombstones: boolean): boolean {
-    const { compaction } = log.config;
+    const { compaction } = log.metadata.config;
     if (compaction === undefined) return false;
     const { cleanedTo, cleanBytes, nextHorizonMs } = this.#progress.get(log);
     const dirtyFrom = Math.max(cleanedTo, log.logStartOffset);
     if (this.#progress.deadlines.mayBeOverdue(log, dirtyFrom)) return true;
     const tombstonesAreDue =
       mayDropTombstones && nextHorizonMs >= 0 && nextHorizonMs <= this.#context.expiryTime();
-    const hasDirtySegment = log.activeSegmentBase > dirtyFrom;
+    const hasDirtySegment = log.files.activeSegmentBase > dirtyFrom;
     const mayBeDirtyEnough =
       this.#progress.unfinished.has(log) ||
-      log.bytes - cleanBytes >= compaction.minDirtyRatio * log.bytes;
+      log.files.bytes - cleanBytes >= compaction.minDirtyRatio * log.files.bytes;
     return tombstonesAreDue || (hasDirtySegment && mayBeDirtyEnough);
   }
 
   dirtyBytes(log: PartitionLog): number {
-    return Math.max(0, log.bytes - this.#progress.get(log).cleanBytes);
+    return Math.max(0, log.files.bytes - this.#progress.get(log).cleanBytes);
   }
 
   /** Runs one pass, if one is due. */
@@ -136,7 +136,7 @@ class ProgressTracker {
   get(log: PartitionLog): Progress {
     const unsaved = this.#unsaved.get(log);
     // A truncation or deletion may have removed the stuck batch.
-    if (unsaved?.generation === log.generation && unsaved.stuckAt >= log.logStartOffset)
+    if (unsaved?.generation === log.files.generation && unsaved.stuckAt >= log.logStartOffset)
       return unsaved;
     return { ...(this.#context.store.cleanerCheckpoint(log.key) ?? neverCleaned), stuckAt: -1 };
   }
@@ -150,14 +150,14 @@ class ProgressTracker {
   ): Promise<void> {
     if (before.stuckAt < 0 && after.stuckAt < log.logStartOffset) {
       // A segment that was already clean may come from a swap that a crashed process never synced.
-      await this.#context.fs.syncDirectory(log.folder);
+      await this.#context.fs.syncDirectory(log.files.folder);
       const changes = new LogChanges().cleanerCheckpoint(log.key, after);
       changes.segmentSizes(log.key, { from: 0, to: after.cleanedTo }, clean);
-      await log.saveMetadata(log.transactions.removeAbortsBelow(changes, after.cleanedTo));
+      await log.metadata.save(log.transactions.removeAbortsBelow(changes, after.cleanedTo));
       return;
     }
     const stuckAt = Math.max(before.stuckAt, after.stuckAt);
-    const { generation } = log;
+    const { generation } = log.files;
     this.#unsaved.set(log, { ...neverCleaned, cleanedTo: after.cleanedTo, stuckAt, generation });
   }
 }
@@ -186,7 +186,7 @@ class Compaction {
     this.#log = log;
     this.#request = request;
     this.#highWatermark = log.highWatermark;
-    this.#generation = log.generation;
+    this.#generation = log.files.generation;
   }
 
   async run(): Promise<CompactionReport> {
@@ -195,12 +195,15 @@ class Compaction {
     if (kind === 'partial') this.#progress.unfinished.add(log);
     if (kind === 'done' || kind === 'nothing-due') this.#progress.unfinished.delete(log);
     // A file truncated during the scan looks corrupt too. The next pass will find real corruption.
-    if (kind === 'damaged' && (log.isTruncating || log.generation !== this.#generation)) {
+    if (
+      kind === 'damaged' &&
+      (log.truncation.isRunning || log.files.generation !== this.#generation)
+    ) {
       kind = 'changed';
       this.#damage = undefined;
     }
     // Let the checkpointer unload the log again.
-    if (!log.isClosed) log.markChanged();
+    if (!log.isClosed) log.metadata.markChanged();
     return { kind, ...this.#stats, damage: this.#damage };
   }
 
@@ -210,12 +213,12 @@ class Compaction {
     const log = this.#log;
     const dirtyFrom = Math.max(this.#progress.get(log).cleanedTo, log.logStartOffset);
     const isOverdue = await this.#progress.deadlines.rollIfOverdue(log, dirtyFrom);
-    const segments = await log.segments();
+    const segments = await log.files.load();
     const plan = throttle.isClosed ? undefined : await this.#plan(segments, isOverdue);
     if (plan === undefined) return 'nothing-due';
     // Save the high watermark before dropping records. It is the only way to tell that a later
     // truncation removes the records that superseded them.
-    await log.saveMetadata();
+    await log.metadata.save();
     // Select by offset, since the oldest segments may have been deleted during planning.
     const sealed = segments.sealed().filter(({ endOffset }) => endOffset <= plan.end);
     const checkpoint = store.cleanerCheckpoint(log.key);
@@ -223,13 +226,13 @@ class Compaction {
     const from = Math.max(before.cleanedTo, sealed[0]?.baseOffset ?? 0);
     const map = createOffsetMap({ maxBytes: maxMapBytes, maxKeys: plan.end - from });
     const options = { handles, clock, throttle };
-    const codec = new BatchCodec(this.#context.inspector, log.folder);
+    const codec = new BatchCodec(this.#context.inspector, log.files.folder);
     const aborted = log.transactions.abortedBetween(0, plan.end);
     const built = await buildOffsetMap(map, { segments: sealed, from, aborted, codec }, options);
     if (built.kind === 'stopped') return 'stopped';
     if (built.kind === 'damaged') return this.#reportDamage(built.path, built.reason);
 
-    const { compaction } = log.config;
+    const { compaction } = log.metadata.config;
     if (compaction === undefined) return 'changed';
     const pass: CompactionPass = {
       codec,
@@ -252,10 +255,11 @@ class Compaction {
   async #plan(segments: SegmentSet, isOverdue: boolean): Promise<PassPlan | undefined> {
     const { fs } = this.#context;
     const log = this.#log;
-    const { compaction, segmentBytes, retentionMs } = log.config;
+    const { compaction, segmentBytes, retentionMs } = log.metadata.config;
     const sealed = segments.sealed();
     if (compaction === undefined || log.isClosed || sealed.length === 0) return undefined;
-    if (log.checkpointEnd.segmentBase < segments.active.baseOffset) await log.flush();
+    if (log.metadata.checkpointEnd.segmentBase < segments.active.baseOffset)
+      await log.checkpoints.flush();
     const { cleanedTo, nextHorizonMs } = this.#progress.get(log);
     const nowMs = this.#context.expiryTime();
     const described = [];
@@ -268,7 +272,7 @@ class Compaction {
       {
         segments: described,
         highWatermark: Math.min(log.transactions.lastStableOffset ?? 0, this.#highWatermark),
-        flushedTo: log.checkpointEnd.segmentBase,
+        flushedTo: log.metadata.checkpointEnd.segmentBase,
         cleanedTo,
         nextHorizonMs,
         // People rely on max.compaction.lag.ms to erase data, so no queue may delay it.
@@ -291,13 +295,14 @@ class Compaction {
    */
   async #findRememberedBatches(segments: SegmentSet, end: number): Promise<ReadonlySet<number>> {
     const context = this.#context;
-    const { key, config, highWatermark, hasTransactions } = this.#log;
+    const { key, metadata } = this.#log;
+    const { config, highWatermark, hasTransactions } = metadata;
     const from = context.store.snapshotEnds(key).find((at) => at >= end && at <= highWatermark);
     const snapshot = from === undefined ? undefined : context.store.producersAt(key, from);
     const producers =
       snapshot !== undefined && snapshot.endOffset >= end
         ? context.producers.restore(config, snapshot)
-        : await this.#log.runOperation(() =>
+        : await this.#log.operations.run(() =>
             replayProducers(context, {
               key,
               segments,
@@ -323,14 +328,14 @@ class Compaction {
     before: Progress,
   ): Promise<Outcome> {
     const log = this.#log;
-    const { folder } = log;
+    const { folder } = log.files;
     const { throttle } = this.#request;
     const sized = covered.map(({ baseOffset, bytes }) => ({
       bytes,
       period: plan.periods.get(baseOffset),
     }));
     let nextHorizonMs = -1;
-    for (const [from, to] of groupSegments(sized, log.config.segmentBytes)) {
+    for (const [from, to] of groupSegments(sized, log.metadata.config.segmentBytes)) {
       const segments = covered.slice(from, to);
       const result = await rewriteGroup(this.#context, { folder, segments, pass, throttle });
       if (result.kind === 'damaged') return this.#reportDamage(result.path, result.reason);
@@ -344,9 +349,9 @@ class Compaction {
     }
     // Tombstones above a stuck batch cannot be dropped, so they must not trigger another pass.
     if (pass.stuckAt >= 0) nextHorizonMs = -1;
-    return log.runOperation(async () => {
+    return log.operations.run(async () => {
       if (this.#isStale || log.highWatermark < pass.mapEnd) return 'changed';
-      const segments = await log.segments();
+      const segments = await log.files.load();
       const last = segments.floor(pass.mapEnd - 1);
       if (last?.kind !== 'sealed' || last.endOffset !== covered.at(-1)?.endOffset) return 'changed';
       const clean = segments.sealed().filter(({ endOffset }) => endOffset <= pass.mapEnd);
@@ -364,19 +369,19 @@ class Compaction {
   ): Promise<boolean> {
     const { fs, handles } = this.#context;
     const log = this.#log;
-    const { folder } = log;
+    const { folder } = log.files;
     const { baseOffset, endOffset } = file;
     const path = `${folder}/${segmentFileName(baseOffset)}`;
     const compacted: SealedSegment = { kind: 'sealed', baseOffset, endOffset, bytes, path, index };
-    const isSwapped = await log.runOperation(async () => {
+    const isSwapped = await log.operations.run(async () => {
       // A user who has just turned compaction off expects to keep the remaining records.
-      if (this.#isStale || log.config.compaction === undefined) return false;
+      if (this.#isStale || log.metadata.config.compaction === undefined) return false;
       // A file that grows, as one does by a merge, must not be taken for an old copy.
       if (bytes > (old[0]?.bytes ?? 0))
-        await log.saveMetadata(
+        await log.metadata.save(
           new LogChanges().segmentSizes(log.key, { from: baseOffset, to: baseOffset + 1 }),
         );
-      return log.swapSegments(old, compacted, () =>
+      return log.rewriter.swapSegments(old, compacted, () =>
         swapIn({ fs, handles, folder }, file, old.length),
       );
     });
@@ -386,7 +391,7 @@ class Compaction {
 
   /** After a truncation, segments of the same offsets and size may hold new, unflushed records. */
   get #isStale(): boolean {
-    return this.#log.isClosed || this.#log.generation !== this.#generation;
+    return this.#log.isClosed || this.#log.files.generation !== this.#generation;
   }
 
   /**

@@ -64,10 +64,10 @@ export class LogScrubber {
     };
     if (!this.mayScrub(log)) return { bytes, damage: undefined };
     // The scan ends at the checkpoint end, which can stay put for days in a log that is written slowly.
-    if (path !== undefined || log.unflushedBytes > 0) await log.flush();
+    if (path !== undefined || log.files.unflushedBytes > 0) await log.checkpoints.flush();
     const files = await this.#listFiles(log);
     if (checkLogStart(log, files) !== undefined) {
-      const damage = await log.runOperation(async () =>
+      const damage = await log.operations.run(async () =>
         checkLogStart(log, await this.#listFiles(log)),
       );
       report(damage);
@@ -79,14 +79,14 @@ export class LogScrubber {
       const corruption = await this.#checkFile(log, file, throttle).catch(ignoreMissing);
       bytes += file.bytes;
       if (corruption === undefined) continue;
-      report(await log.runOperation(() => this.#confirm(log, file)));
+      report(await log.operations.run(() => this.#confirm(log, file)));
     }
     return { bytes, damage: last };
   }
 
-  async #listFiles({ key, folder }: PartitionLog): Promise<SegmentFile[]> {
+  async #listFiles({ key, files }: PartitionLog): Promise<SegmentFile[]> {
     const { fs, store } = this.#context;
-    return store.markOldCopies(key, await listSegmentFiles(fs, folder));
+    return store.markOldCopies(key, await listSegmentFiles(fs, files.folder));
   }
 
   async #checkFile(
@@ -137,7 +137,7 @@ function resolveSuspectPath(
   files: readonly SegmentFile[],
   path: string,
 ): string {
-  return files.findLast((file) => path === log.folder || file.path <= path)?.path ?? path;
+  return files.findLast((file) => path === log.files.folder || file.path <= path)?.path ?? path;
 }
 
 /** Detects a missing first segment. */
@@ -146,14 +146,15 @@ function checkLogStart(log: PartitionLog, files: readonly SegmentFile[]): FoundD
   // Read this after listing the files, because deletion raises it before removing any.
   const at = log.logStartOffset;
   const [first] = files;
-  if (first === undefined ? !hasBytes(log) : first.baseOffset <= at) return undefined;
+  if (first === undefined ? !hasBytes(log.metadata) : first.baseOffset <= at) return undefined;
   const reason =
     first === undefined ? 'all segment files are missing' : 'the preceding segment is missing';
-  return { at, path: first?.path ?? log.folder, position: 0, reason };
+  return { at, path: first?.path ?? log.files.folder, position: 0, reason };
 }
 
 /** Returns every file but the last, plus the last one up to the checkpoint end. */
-function stableFiles({ checkpointEnd }: PartitionLog, files: readonly SegmentFile[]): StableFile[] {
+function stableFiles(log: PartitionLog, files: readonly SegmentFile[]): StableFile[] {
+  const { checkpointEnd } = log.metadata;
   const { offset: endOffset, position: bytes, segmentBase } = checkpointEnd;
   const last = files.at(-1);
   const sealed = files.flatMap((file, index) => {

@@ -18,6 +18,7 @@
  */
 
 import { limits } from '../../../proto/model/limits/limits.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import {
@@ -83,11 +84,11 @@ export interface ProducerDescription {
   readonly transactionStart: number | undefined;
 }
 
-/** What the leader does with a batch that a producer sent. */
+/** The result of the sequence check (rules remember-five-batches and reject-sequence-gaps). */
 export type SequenceVerdict =
-  | { readonly kind: 'append' }
-  | { readonly kind: 'duplicate'; readonly batch: RememberedBatch }
-  | { readonly kind: 'reject'; readonly code: ProducerRejection };
+  | { readonly kind: 'fresh' }
+  | { readonly kind: 'duplicate'; readonly baseOffset: Offset; readonly endOffset: Offset }
+  | { readonly kind: 'rejected'; readonly code: ProducerRejection };
 
 export type ProducerRejection =
   | 'OUT_OF_ORDER_SEQUENCE'
@@ -110,7 +111,8 @@ export type SavedProducers = Pick<
   'onSaved' | 'release' | 'releaseFilter' | 'isReleased' | 'cachedBytes' | 'filterBytes'
 >;
 
-const append: SequenceVerdict = { kind: 'append' };
+/** The verdict on a new batch, and on every batch without a producer ID. */
+export const fresh: SequenceVerdict = { kind: 'fresh' };
 
 /** Owned by one log, and rebuilt after a crash from a snapshot plus the later batches. */
 export class ProducerState {
@@ -191,19 +193,19 @@ export class ProducerState {
 
   /** Validates a batch's epoch and sequence without changing any state. Ignores its base offset. */
   check(batch: ProducerBatch): SequenceVerdict {
-    if (batch.producerId < 0) return append;
+    if (batch.producerId < 0) return fresh;
     const entry = batch.mayResume
       ? this.#find(batch.producerId)
       : this.#findUnexpired(batch.producerId);
-    if (entry === undefined && batch.mayResume) return append;
-    if (entry === undefined) return batch.baseSequence === 0 ? append : reject('UNKNOWN_PRODUCER');
+    if (entry === undefined && batch.mayResume) return fresh;
+    if (entry === undefined) return batch.baseSequence === 0 ? fresh : reject('UNKNOWN_PRODUCER');
     if (batch.producerEpoch < entry.epoch) return reject('PRODUCER_FENCED');
     // A marker ends everything since the transaction's first batch, so nothing else may come between.
     const isOpen = this.#isOpen(batch.producerId);
     if (batch.producerEpoch > entry.epoch)
       return isOpen ? reject('CONCURRENT_TRANSACTIONS') : checkSequence([], batch);
-    const verdict = entry.isContinuedBy(batch) ? append : checkSequence(entry.batches(), batch);
-    const isOutside = isOpen && verdict.kind === 'append' && !belongsToTransaction(batch);
+    const verdict = entry.isContinuedBy(batch) ? fresh : checkSequence(entry.batches(), batch);
+    const isOutside = isOpen && verdict.kind === 'fresh' && !belongsToTransaction(batch);
     return isOutside ? reject('INVALID_TRANSACTION_STATE') : verdict;
   }
 
@@ -417,12 +419,14 @@ function checkSequence(
   const duplicate = remembered.find(
     (known) => known.firstSequence === batch.baseSequence && known.lastSequence === lastSequence,
   );
-  if (duplicate !== undefined) return { kind: 'duplicate', batch: duplicate };
+  if (duplicate !== undefined) {
+    const { baseOffset, lastOffset } = duplicate;
+    return { kind: 'duplicate', baseOffset: offset(baseOffset), endOffset: offset(lastOffset + 1) };
+  }
 
   const last = remembered.at(-1);
-  if (last === undefined)
-    return batch.baseSequence === 0 ? append : reject('OUT_OF_ORDER_SEQUENCE');
-  if (batch.baseSequence === sequenceAfter(last.lastSequence, 1)) return append;
+  if (last === undefined) return batch.baseSequence === 0 ? fresh : reject('OUT_OF_ORDER_SEQUENCE');
+  if (batch.baseSequence === sequenceAfter(last.lastSequence, 1)) return fresh;
   // Sequences wrap, so treat half of the range as the past. Only a few batches are ever in flight.
   const behind = (last.lastSequence - lastSequence + sequenceModulus) % sequenceModulus;
   return reject(behind < sequenceModulus / 2 ? 'DUPLICATE_SEQUENCE' : 'OUT_OF_ORDER_SEQUENCE');
@@ -433,7 +437,7 @@ export function sequenceAfter(sequence: number, count: number): number {
 }
 
 function reject(code: ProducerRejection): SequenceVerdict {
-  return { kind: 'reject', code };
+  return { kind: 'rejected', code };
 }
 
 const fieldsPerBatch = 4;

@@ -9,7 +9,8 @@ import { forEachConcurrent, Semaphore } from '../../../proto/runtime/concurrency
 import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import { shouldUnload } from '../core/log-policies.ts';
 import type { LogContext } from '../log-context.ts';
-import type { CheckpointMode, PartitionLog } from './partition-log.ts';
+import type { CheckpointMode } from './log-checkpoints.ts';
+import type { PartitionLog } from './partition-log.ts';
 
 /** The bytes that recovery may have to scan across all logs: about one second's worth. */
 const maxRecoveryBytes = 512 * 1024 * 1024;
@@ -57,20 +58,21 @@ export class Checkpointer {
     const flushLimit = new Semaphore(maxConcurrentFlushes);
     const checkpoint = async (log: PartitionLog): Promise<void> => {
       const mode = checkpointMode(log, toUnload.has(log), share);
-      await log.checkpoint(mode, flushLimit);
-      const isUnloaded = mode === 'unload' && !log.isActive && !log.hasChanged;
+      await log.checkpoints.take(mode, flushLimit);
+      const isUnloaded = mode === 'unload' && !log.metadata.isActive && !log.metadata.hasChanged;
       // Work that was in flight when a log was deleted may have added it again.
-      if (isUnloaded || log.isAbandoned) this.delete(log);
+      if (isUnloaded || log.operations.isAbandoned) this.delete(log);
     };
     const large: PartitionLog[] = [];
     const small: PartitionLog[] = [];
     for (const log of this.#quietRounds.keys()) {
       // A reader that disconnects or catches up leaves a chunk behind, using up the shared budget.
-      log.dropReadAhead();
+      log.files.dropReadAhead();
       const isUnloading = toUnload.has(log);
-      if (log.unflushedBytes >= share || (isUnloading && log.hasManyProducers)) large.push(log);
-      else if (isUnloading || !log.isQuiet) small.push(log);
-      else log.forceWrite();
+      if (log.files.unflushedBytes >= share || (isUnloading && log.producers.areMany))
+        large.push(log);
+      else if (isUnloading || !log.checkpoints.isQuiet) small.push(log);
+      else log.checkpoints.forceWrite();
     }
     await forEachConcurrent(large, maxConcurrentCheckpoints, checkpoint);
     for (let start = 0; start < small.length; start += commitGroupSize) {
@@ -79,7 +81,9 @@ export class Checkpointer {
       const group = small.slice(start, start + commitGroupSize);
       // Flush first. Otherwise the checkpoints would finish one by one, each with its own commit.
       const unloading = group.filter((log) => toUnload.has(log));
-      await forEachConcurrent(unloading, maxConcurrentFlushes, (log) => log.flushIfQuiet());
+      await forEachConcurrent(unloading, maxConcurrentFlushes, (log) =>
+        log.checkpoints.flushIfQuiet(),
+      );
       await Promise.all(group.map(checkpoint));
     }
   }
@@ -89,10 +93,10 @@ export class Checkpointer {
     const chosen = new Set<PartitionLog>();
     const { maxLoadedLogs } = this.#context.limits;
     for (const [log, before] of this.#quietRounds) {
-      const quietRounds = log.isQuiet ? before + 1 : 0;
+      const quietRounds = log.checkpoints.isQuiet ? before + 1 : 0;
       this.#quietRounds.set(log, quietRounds);
       const loadedLogs = this.#quietRounds.size - chosen.size;
-      if (!log.isActive || shouldUnload({ quietRounds, loadedLogs, maxLoadedLogs }))
+      if (!log.metadata.isActive || shouldUnload({ quietRounds, loadedLogs, maxLoadedLogs }))
         chosen.add(log);
     }
     return chosen;
@@ -113,7 +117,7 @@ export class Checkpointer {
 }
 
 function checkpointMode(log: PartitionLog, mayUnload: boolean, share: number): CheckpointMode {
-  if (!mayUnload || !log.isQuiet) return { minUnflushedBytes: share };
+  if (!mayUnload || !log.checkpoints.isQuiet) return { minUnflushedBytes: share };
   // Batches that are only in the journal stay in memory until something forces their write.
-  return log.unstoredBytes === 0 ? 'unload' : { minUnflushedBytes: 0 };
+  return log.capacity.unstoredBytes === 0 ? 'unload' : { minUnflushedBytes: 0 };
 }

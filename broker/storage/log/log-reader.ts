@@ -31,7 +31,7 @@ import {
 import type { SegmentSet } from '../segment/segment-set.ts';
 import type { PooledBuffer, ReadBufferPool } from './read-buffer-pool.ts';
 
-export interface ReadRequest {
+export interface ReadRange {
   readonly from: Offset;
   /** A soft limit: the first batch is returned even if it is larger. */
   readonly maxBytes: number;
@@ -64,9 +64,9 @@ type ReaderContext = Pick<LogContext, 'handles' | 'buffers' | 'clock' | 'limits'
 /** A live view of a log's epoch history, and of the truncations that can change it. */
 export interface EpochSource {
   readonly epochs: EpochHistory;
-  readonly isTruncating: boolean;
-  readonly generation: number;
-  readonly damagedRanges?: readonly DamagedRange[];
+  readonly truncation: { readonly isRunning: boolean };
+  readonly files: { readonly generation: number };
+  readonly integrity: { readonly damagedRanges: readonly DamagedRange[] };
 }
 
 export class LogReader {
@@ -102,7 +102,7 @@ export class LogReader {
   }
 
   /** Reads from a single segment. The caller continues with another read. */
-  read(request: ReadRequest): Promise<LogRead> {
+  read(request: ReadRange): Promise<LogRead> {
     return this.segments.retryIfSwapped(() => this.#read(request));
   }
 
@@ -110,7 +110,7 @@ export class LogReader {
    * Continues an earlier read synchronously, if the page cache holds the batches. Returns undefined
    * in every other case, and leaves it to `read` to report any corruption.
    */
-  tryReadInline(request: ReadRequest): LogRead | undefined {
+  tryReadInline(request: ReadRange): LogRead | undefined {
     const start = this.#positions.get(request.from);
     if (start === undefined || !this.#mayReadInline || this.#readAhead.has(start)) return undefined;
     const segment = this.segments.floor(request.from);
@@ -126,7 +126,7 @@ export class LogReader {
       schedulerOf(this.#context.clock).inlineAllowance > 0 &&
       this.#positionsVersion === this.segments.version &&
       !this.segments.isSwapping &&
-      !this.#log.isTruncating
+      !this.#log.truncation.isRunning
     );
   }
 
@@ -148,7 +148,7 @@ export class LogReader {
     return undefined;
   }
 
-  async #read(request: ReadRequest): Promise<LogRead> {
+  async #read(request: ReadRange): Promise<LogRead> {
     if (this.#positionsVersion !== this.segments.version) {
       this.invalidate();
       this.#positionsVersion = this.segments.version;
@@ -163,9 +163,9 @@ export class LogReader {
     throw corruptionError(segment ?? this.segments.active, 0, `offset ${from} is missing`);
   }
 
-  async #readSegment(segment: Segment, request: ReadRequest): Promise<LogRead> {
+  async #readSegment(segment: Segment, request: ReadRange): Promise<LogRead> {
     const invalidations = this.#invalidations;
-    const { generation } = this.#log;
+    const { generation } = this.#log.files;
     const isSequential = this.#positions.has(request.from);
     const start = await this.#findStart(segment, request.from);
     // The batches between the index entry and the requested offset are read and skipped.
@@ -227,7 +227,7 @@ export class LogReader {
    */
   #mayBeOtherLog({ segmentBase, position }: LogPosition): boolean {
     if (!isInFirstBlock(segmentBase, position)) return false;
-    return this.#log.damagedRanges?.[0]?.trustsFirstBlock !== true;
+    return this.#log.integrity.damagedRanges[0]?.trustsFirstBlock !== true;
   }
 
   /** Returns no history if a truncation overlapped the read, whose bytes may predate it. */
@@ -236,7 +236,7 @@ export class LogReader {
   }
 
   #wasTruncatedSince(generation: number): boolean {
-    return this.#log.isTruncating || this.#log.generation !== generation;
+    return this.#log.truncation.isRunning || this.#log.files.generation !== generation;
   }
 
   /** On an unreadable sector, halves the read down to `needed`, which may lie before the sector. */
@@ -281,7 +281,9 @@ export class LogReader {
     if (known !== undefined && known.segmentBase === segment.baseOffset) return known;
     const entry = await this.segments.entryFor(segment, from);
     // A scan from the index entry could not get past damaged headers.
-    const damaged = this.#log.damagedRanges?.findLast(({ to }) => entry.offset <= to && to <= from);
+    const damaged = this.#log.integrity.damagedRanges.findLast(
+      ({ to }) => entry.offset <= to && to <= from,
+    );
     if (damaged?.endPosition !== undefined && damaged.segment.baseOffset === segment.baseOffset)
       return { offset: damaged.to, segmentBase: segment.baseOffset, position: damaged.endPosition };
     return {
@@ -354,7 +356,7 @@ function releaseNothing(): void {
 interface BatchSearch {
   /** The position of the chunk's first batch. */
   readonly start: LogPosition;
-  readonly request: ReadRequest;
+  readonly request: ReadRange;
   /** Used to verify each batch's leader epoch, which its checksum does not cover. */
   readonly epochs: EpochHistory;
   /** Called with the end of the selected batches, before their checksums are verified. */

@@ -28,7 +28,8 @@ import { checkEpoch, readFully } from '../segment/segment-scan.ts';
 import { type FoundBatch, findRuns, zeroIfUnreadable } from '../segment/segment-survey.ts';
 import { removeCopies, swapInCopies } from '../segment/segment-swap.ts';
 import { ignoreDamagedLog } from './log-files.ts';
-import type { FileChange, PartitionLog } from './partition-log.ts';
+import type { FileChange } from './log-rewriter.ts';
+import type { PartitionLog } from './partition-log.ts';
 
 export interface IntactBatches {
   readonly batches: Buffer;
@@ -56,21 +57,21 @@ export class LogRepair {
     this.#context = context;
     this.log = log;
     this.segments = segments;
-    this.#rewrites = log.rewrites;
+    this.#rewrites = log.files.rewrites;
   }
 
   static async open(context: LogContext, log: PartitionLog): Promise<LogRepair> {
     // The first load deletes unfinished replacements, so it must not come later.
-    await log.segments().catch(ignoreDamagedLog);
-    await log.flush();
-    return log.runOperation(
+    await log.files.load().catch(ignoreDamagedLog);
+    await log.checkpoints.flush();
+    return log.operations.run(
       async () => new LogRepair(context, log, await listExpected(context, log)),
     );
   }
 
   /** False if the log has changed in a way that makes this view useless. */
   get isCurrent(): boolean {
-    return !this.log.isClosed && this.log.rewrites === this.#rewrites;
+    return !this.log.isClosed && this.log.files.rewrites === this.#rewrites;
   }
 
   /** Returns the segment's damaged ranges, and visits its valid batches. */
@@ -128,17 +129,22 @@ export class LogRepair {
 
   /** Has a log that failed try its files again. */
   reload(): Promise<boolean> {
-    return this.log.changeFiles({ isWanted: () => this.isCurrent, apply: () => Promise.resolve() });
+    return this.log.rewriter.changeFiles({
+      isWanted: () => this.isCurrent,
+      apply: () => Promise.resolve(),
+    });
   }
 
   /** Seals the active segment, so that it can be replaced while appends continue. */
   seal(): Promise<boolean> {
     const { log } = this;
-    return log.changeFiles({
+    return log.rewriter.changeFiles({
       isWanted: () => this.isCurrent,
       seals: true,
       apply: () =>
-        this.#changeFile(segmentPath(log, log.checkpointEnd.offset), () => Promise.resolve()),
+        this.#changeFile(segmentPath(log, log.metadata.checkpointEnd.offset), () =>
+          Promise.resolve(),
+        ),
     });
   }
 
@@ -153,7 +159,7 @@ export class LogRepair {
   ): Promise<boolean> {
     const { fs, handles, onFatal } = this.#context;
     const { log } = this;
-    const folder = { fs, handles, folder: log.folder };
+    const folder = { fs, handles, folder: log.files.folder };
     const segments: NewSegment[] = [];
     const replaced = { from: span.baseOffset, to: span.endOffset };
     const apply = async (): Promise<void> => {
@@ -162,12 +168,12 @@ export class LogRepair {
       for (const { path, baseOffset, isOldCopy } of this.segments)
         if (isOldCopy && replaced.from <= baseOffset && baseOffset < replaced.to)
           await this.#changeFile(path, (file) => file.truncate(0));
-      await log.saveMetadata(new LogChanges().segmentSizes(log.key, replaced));
+      await log.metadata.save(new LogChanges().segmentSizes(log.key, replaced));
       await swapInCopies(folder, span).catch((error: unknown) => {
         onFatal(error);
         throw error;
       });
-      await log.saveMetadata(new LogChanges().segmentSizes(log.key, replaced, segments));
+      await log.metadata.save(new LogChanges().segmentSizes(log.key, replaced, segments));
     };
     try {
       await removeCopies(folder);
@@ -187,11 +193,11 @@ export class LogRepair {
     batches: readonly Buffer[],
     endOffset: Offset,
   ): Promise<void> {
-    const { folder, config } = this.log;
+    const { files, metadata } = this.log;
     const writes = new Map<NewSegment, { position: number; batches: Buffer[] }>();
     for (const batch of batches) {
       let last = segments.at(-1);
-      if (last === undefined || last.bytes + batch.length > config.segmentBytes) {
+      if (last === undefined || last.bytes + batch.length > metadata.config.segmentBytes) {
         last = { baseOffset: offset(Number(batch.readBigInt64BE(layout.baseOffset))), bytes: 0 };
         segments.push(last);
       }
@@ -200,7 +206,7 @@ export class LogRepair {
       last.bytes += batch.length;
     }
     for (const [{ baseOffset }, write] of writes) {
-      const path = `${folder}/${swapFileName({ kind: 'copied', baseOffset, endOffset })}`;
+      const path = `${files.folder}/${swapFileName({ kind: 'copied', baseOffset, endOffset })}`;
       const bytes = Buffer.concat(write.batches);
       if (!this.#context.space.hasSpace(bytes.length)) throw noSpace(path);
       this.#context.space.use(bytes.length);
@@ -215,12 +221,12 @@ export class LogRepair {
   ): Promise<boolean> {
     // A deleted segment must not come back.
     const isWanted = (): boolean => this.isCurrent && span.endOffset > this.log.logStartOffset;
-    return this.log.changeFiles({ isWanted, apply, span, copied });
+    return this.log.rewriter.changeFiles({ isWanted, apply, span, copied });
   }
 
   /** Writes part of a replacement. As an operation, it cannot overlap the removal of the log's folder. */
   #write(path: string, write: (file: FileHandle) => Promise<void>): Promise<void> {
-    return this.log.runOperation(async () => {
+    return this.log.operations.run(async () => {
       if (!this.log.isClosed) await this.#changeFile(path, write);
     });
   }
@@ -228,12 +234,13 @@ export class LogRepair {
   /** Changes a file, which may have to be created, and makes it durable. */
   async #changeFile(path: string, write: (file: FileHandle) => Promise<void>): Promise<void> {
     const { fs, folders, watchdog, onFatal, repairWrites } = this.#context;
-    if ((await fs.stat(this.log.folder)) === undefined) await folders.make(this.log.folder);
+    if ((await fs.stat(this.log.files.folder)) === undefined)
+      await folders.make(this.log.files.folder);
     await repairWrites.run(async () => {
       const file = await fs.open(path, 'create');
       try {
         await write(file);
-        const flushes = [file.sync(), fs.syncDirectory(this.log.folder), folders.flush()];
+        const flushes = [file.sync(), fs.syncDirectory(this.log.files.folder), folders.flush()];
         await watchdog.watch(Promise.all(flushes)).catch((error: unknown) => {
           onFatal(error); // Rule failed-flush-is-fatal.
           throw error;
@@ -280,13 +287,13 @@ async function listExpected(
   { fs, store }: LogContext,
   log: PartitionLog,
 ): Promise<ExpectedSegment[]> {
-  const { checkpointEnd: end, logStartOffset } = log;
+  const { checkpointEnd: end, logStartOffset } = log.metadata;
   const at = (baseOffset: Offset, bytes: number) => ({
     baseOffset,
     bytes,
     path: segmentPath(log, baseOffset),
   });
-  const listed = store.markOldCopies(log.key, await listSegmentFiles(fs, log.folder));
+  const listed = store.markOldCopies(log.key, await listSegmentFiles(fs, log.files.folder));
   const files = listed.filter(({ baseOffset }) => baseOffset < end.segmentBase);
   files.push(at(end.segmentBase, end.position));
   if (files.every(({ baseOffset }) => baseOffset > logStartOffset))
@@ -297,8 +304,8 @@ async function listExpected(
   });
 }
 
-function segmentPath({ folder }: PartitionLog, baseOffset: Offset): string {
-  return `${folder}/${segmentFileName(baseOffset)}`;
+function segmentPath({ files }: PartitionLog, baseOffset: Offset): string {
+  return `${files.folder}/${segmentFileName(baseOffset)}`;
 }
 
 function noSpace(path: string): FileSystemError {

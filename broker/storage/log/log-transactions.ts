@@ -7,7 +7,7 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { TopicIdPartition } from '../../../proto/model/ids.ts';
+
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { ProducerState } from '../core/producer-state.ts';
 import {
@@ -19,15 +19,15 @@ import {
   TransactionIndex,
 } from '../core/transaction-index.ts';
 import type { LogChanges, LogStore } from '../log-store.ts';
-import type { LogRead, ReadRequest } from './log-reader.ts';
+import type { LoadableLog } from './log-files.ts';
+import type { LogRead, ReadRange } from './log-reader.ts';
 
 /** The log whose transactions are tracked. */
-interface TransactionalLog {
-  readonly key: TopicIdPartition;
-  readonly logStartOffset: Offset;
-  readonly highWatermark: Offset;
-  readonly hasTransactions: boolean;
-  read(request: ReadRequest): LogRead | Promise<LogRead>;
+interface TransactionalLog extends LoadableLog {
+  /** `load` leads to a call of `follow`, at once or after a replay. */
+  readonly producers: { load(): unknown };
+  readonly truncation: { readonly isPending: boolean };
+  read(request: ReadRange): LogRead | Promise<LogRead>;
 }
 
 /** Stored batches, with the aborted transactions that overlap them. */
@@ -41,21 +41,19 @@ const noTransactions = new TransactionIndex();
 export class LogTransactions {
   readonly #store: LogStore;
   readonly #log: TransactionalLog;
-  readonly #loadProducers: () => void;
+
   #index: TransactionIndex | undefined;
   /** Counts the occasions on which aborts were forgotten, because their batches were removed. */
   #removals = 0;
 
-  /** `loadProducers` must lead to a call of `follow`, at once or after a replay. */
-  constructor(store: LogStore, log: TransactionalLog, loadProducers: () => void) {
+  constructor(store: LogStore, log: TransactionalLog) {
     this.#store = store;
     this.#log = log;
-    this.#loadProducers = loadProducers;
   }
 
   /** Undefined while the transactions are unknown, because producer state is being rebuilt. */
   get lastStableOffset(): Offset | undefined {
-    const { highWatermark, logStartOffset, hasTransactions } = this.#log;
+    const { highWatermark, logStartOffset, hasTransactions } = this.#log.metadata;
     if (!hasTransactions) return highWatermark;
     const stable = this.#load()?.lastStableOffset(highWatermark);
     // A follower that is catching up may delete a transaction's start before it gets the marker.
@@ -64,20 +62,20 @@ export class LogTransactions {
 
   /** The open transactions by producer ID, oldest first. Undefined while they are unknown. */
   get open(): ReadonlyMap<number, OpenTransaction> | undefined {
-    return this.#load()?.open;
+    return this.#log.truncation.isPending ? undefined : this.#load()?.open;
   }
 
   /** The aborted transactions that overlap [from, to), which must end at or below the LSO. */
   abortedBetween(from: number, to: number): AbortedRanges {
-    return this.#log.hasTransactions
+    return this.#log.metadata.hasTransactions
       ? new AbortedRanges(this.#abortsFrom(from), from, to)
       : noAborts;
   }
 
   /** Reads like `PartitionLog.read`. `request.upTo` must not exceed the LSO. */
-  read(request: ReadRequest): CommittedRead | Promise<CommittedRead> {
+  read(request: ReadRange): CommittedRead | Promise<CommittedRead> {
     const found = this.#log.read(request);
-    if (!this.#log.hasTransactions) return found;
+    if (!this.#log.metadata.hasTransactions) return found;
     return found instanceof Promise
       ? this.#awaitRead(request, found)
       : this.#withAborts(request, found);
@@ -90,7 +88,7 @@ export class LogTransactions {
   }
 
   onHighWatermark(): void {
-    this.#index?.onHighWatermark(this.#log.highWatermark);
+    this.#index?.onHighWatermark(this.#log.metadata.highWatermark);
   }
 
   onSnapshotSaved(endOffset: number): void {
@@ -100,17 +98,22 @@ export class LogTransactions {
   /** Adds the removal of the aborts below `end`, whose batches are deleted or emptied, to `changes`. */
   removeAbortsBelow(changes: LogChanges, end: number): LogChanges {
     this.#removals++;
-    return this.#log.hasTransactions ? changes.removeAborts(this.#log.key, 0, end) : changes;
+    return this.#log.metadata.hasTransactions
+      ? changes.removeAborts(this.#log.key, 0, end)
+      : changes;
   }
 
   #load(): TransactionIndex | undefined {
-    if (!this.#log.hasTransactions) return noTransactions;
-    if (this.#index === undefined) this.#loadProducers();
+    if (!this.#log.metadata.hasTransactions) return noTransactions;
+    if (this.#index === undefined && !this.#log.operations.isClosed) {
+      this.#log.files.markUsed();
+      this.#log.producers.load();
+    }
     return this.#index;
   }
 
   /** Reads again if the batches may have been removed meanwhile, together with their aborts. */
-  async #awaitRead(request: ReadRequest, reading: Promise<LogRead>): Promise<CommittedRead> {
+  async #awaitRead(request: ReadRange, reading: Promise<LogRead>): Promise<CommittedRead> {
     const removals = this.#removals;
     const read = await reading;
     if (removals === this.#removals) return this.#withAborts(request, read);
@@ -118,7 +121,7 @@ export class LogTransactions {
     return this.read(request);
   }
 
-  #withAborts({ from }: ReadRequest, read: LogRead): CommittedRead {
+  #withAborts({ from }: ReadRange, read: LogRead): CommittedRead {
     const { buffers, bytes, endOffset } = read;
     const aborted = this.abortedBetween(from, endOffset);
     return aborted.isEmpty

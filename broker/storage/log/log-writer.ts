@@ -12,17 +12,17 @@
  * - No write or flush of this log is in flight during an `exclusive` task.
  * - The segment never rolls below `storedEnd`, as the journal has fixed those batches' positions.
  */
-import type { TopicIdPartition } from '../../../proto/model/ids.ts';
-import type { Offset } from '../../../proto/model/offset.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { FlushShare } from '../core/flush-plan.ts';
 import { FileSystemError } from '../disk/file-system.ts';
 import type { FlushTarget, JournalShare } from '../flush/flush-scheduler.ts';
 import { UnflushedFiles } from '../flush/unflushed-files.ts';
-import type { LogConfig } from '../log-config.ts';
+
 import type { LogContext } from '../log-context.ts';
 import type { ActiveSegment, LogBatch, WriteGroup } from '../segment/segment.ts';
 import type { SegmentSet } from '../segment/segment-set.ts';
-import type { LogTail } from './tail-cache.ts';
+import type { LoadableLog } from './log-files.ts';
+import { LogTail } from './tail-cache.ts';
 import { PendingBatches, UnstoredGroups } from './write-queues.ts';
 
 /** The delay before a write that failed on a full disk is retried. */
@@ -31,34 +31,21 @@ export const diskFullRetryMs = 500;
 /** A new log takes one disk block for its folder and one for its file, however little it holds. */
 const newLogBytes = 2 * 4096;
 
-/** A live, read-only view of the owning log. */
-interface LogView {
-  readonly key: TopicIdPartition;
-  readonly folder: string;
-  readonly config: LogConfig;
-  readonly logEndOffset: Offset;
-  readonly bytes: number;
-  readonly isClosed: boolean;
-  readonly isAbandoned: boolean;
-  segments(): Promise<SegmentSet>;
-}
-
-interface WriterHooks {
-  /** Makes the log's active flag durable. Awaited before the first write. */
-  markActive(): Promise<void>;
-  onStored(): void;
-  /** A write failed, and the file was truncated back to `writtenEnd`. */
-  onFailure(error: unknown, writtenEnd: Offset): void;
+interface Log extends LoadableLog {
+  readonly listener: { onStored(storedEnd: Offset): void } | undefined;
+  /** Told when a write has failed, and the file was truncated back to `writtenEnd`. */
+  readonly truncation: { onWriteFailed(error: unknown, writtenEnd: Offset): void };
 }
 
 export class LogWriter implements FlushTarget {
+  /** The latest batches, including all that are not written yet. */
+  readonly tail: LogTail;
   readonly #context: LogContext;
-  readonly #log: LogView;
-  readonly #tail: LogTail;
-  readonly #hooks: WriterHooks;
+  readonly #log: Log;
   readonly #files: UnflushedFiles;
   readonly #pending = new PendingBatches();
   readonly #unstored = new UnstoredGroups();
+  #logEndOffset: Offset;
   #writtenEnd: Offset;
   #storedEnd: Offset;
   /** Set while the log is loaded and flagged active. */
@@ -76,14 +63,16 @@ export class LogWriter implements FlushTarget {
   #exclusiveChain: Promise<unknown> = Promise.resolve();
   #progressWaiters: (() => void)[] | undefined;
 
-  constructor(context: LogContext, log: LogView, tail: LogTail, hooks: WriterHooks) {
+  constructor(context: LogContext, log: Log) {
+    this.tail = new LogTail(context.tails);
     this.#context = context;
     this.#log = log;
-    this.#tail = tail;
-    this.#hooks = hooks;
-    this.#files = new UnflushedFiles(context, log.folder);
-    this.#writtenEnd = log.logEndOffset;
-    this.#storedEnd = log.logEndOffset;
+    this.#files = new UnflushedFiles(context, log.files.folder);
+    this.#logEndOffset = this.#writtenEnd = this.#storedEnd = log.metadata.checkpointEnd.offset;
+  }
+
+  get logEndOffset(): Offset {
+    return this.#logEndOffset;
   }
 
   get writtenEnd(): Offset {
@@ -104,7 +93,10 @@ export class LogWriter implements FlushTarget {
     return this.#files.reliesOnPageCache;
   }
 
+  /** Accepts a batch that begins at the log end offset. */
   enqueue(batch: LogBatch): void {
+    this.#logEndOffset = offset(batch.endOffset);
+    this.tail.push(batch);
     this.#pending.push(batch);
     if (this.#context.flusher.isUsingJournal)
       this.#context.pendingMemory.track(this.#pending, batch.bytes);
@@ -157,7 +149,21 @@ export class LogWriter implements FlushTarget {
     this.#segments = undefined;
   }
 
-  /** Discards all queued batches and resumes at `end`. For use in an exclusive task. */
+  /** Forgets the batches above `end`, which will never be written. */
+  discardAbove(end: Offset): void {
+    this.#logEndOffset = end;
+    this.tail.truncateTo(end);
+  }
+
+  /** Continues after files that end, fully flushed, at `end`. For use in an exclusive task. */
+  resumeAt(end: Offset): void {
+    this.discardAbove(end);
+    this.reset(end);
+    this.tail.markWritten(end);
+    this.#notifyStored();
+  }
+
+  /** Discards all queued batches. For use in an exclusive task. */
   reset(end: Offset): void {
     const { bytes, count } = this.#pending;
     this.#pending.clear();
@@ -246,7 +252,12 @@ export class LogWriter implements FlushTarget {
     this.#pending.markJournaled(upTo);
     if (upTo <= this.#storedEnd) return;
     this.#storedEnd = upTo;
-    this.#hooks.onStored();
+    this.#notifyStored();
+  }
+
+  #notifyStored(): void {
+    this.#log.metadata.markChanged();
+    this.#log.listener?.onStored(this.#storedEnd);
   }
 
   // Writing
@@ -257,7 +268,8 @@ export class LogWriter implements FlushTarget {
     if (this.#pending.isEmpty) return;
     this.#isPumpScheduled = true;
     // Count the space now: this tick may accept the first batches of thousands of logs.
-    if (this.#segments === undefined && this.#log.bytes === 0) this.#context.space.use(newLogBytes);
+    if (this.#segments === undefined && this.#log.files.bytes === 0)
+      this.#context.space.use(newLogBytes);
     this.#context.pumpSoon(this);
   }
 
@@ -283,7 +295,7 @@ export class LogWriter implements FlushTarget {
     const { flusher, unstored, limits } = this.#context;
     const active = this.#segments?.active;
     if (active === undefined || this.#mustWrite) return false;
-    const { flush, segmentBytes } = this.#log.config;
+    const { flush, segmentBytes } = this.#log.metadata.config;
     if (!(flusher.isUsingJournal || this.#lacksDescriptor(active)) || flush === 'os') return false;
     if (this.#unstored.bytes > 0 || this.#files.reliesOnPageCache) return false;
     if (this.#pending.bytes > limits.maxWriteBehindBytes || unstored.isHalfUsed) return false;
@@ -298,7 +310,7 @@ export class LogWriter implements FlushTarget {
   #shouldRoll(active: ActiveSegment): boolean {
     return this.#pending.shouldRoll(
       active,
-      this.#log.config,
+      this.#log.metadata.config,
       this.#context.clock.now(),
       this.#segments?.sealedCount,
     );
@@ -315,7 +327,7 @@ export class LogWriter implements FlushTarget {
           this.#files.onSealed(segments.roll());
         active = segments.active;
         const position = active.bytes;
-        const remaining = this.#log.config.segmentBytes - position;
+        const remaining = this.#log.metadata.config.segmentBytes - position;
         const group = this.#pending.take(Math.min(remaining, this.#context.limits.maxWriteBytes));
         this.#files.beforeWrite(active);
         if (!active.tryWriteSync(group)) {
@@ -339,7 +351,7 @@ export class LogWriter implements FlushTarget {
   }
 
   #open(): Promise<SegmentSet> {
-    if (this.#log.bytes > 0) return this.#loadAndMarkActive();
+    if (this.#log.files.bytes > 0) return this.#loadAndMarkActive();
     // Thousands of new logs may be queued here. Their first blocks together can exceed the reserve.
     return this.#context.space.withReservation(newLogBytes, async (onWritten) => {
       const segments = await this.#loadAndMarkActive();
@@ -349,26 +361,26 @@ export class LogWriter implements FlushTarget {
   }
 
   async #loadAndMarkActive(): Promise<SegmentSet> {
-    const segments = await this.#log.segments();
+    const segments = await this.#log.files.load();
     // Even if the folder of an empty log exists, its directory entry may not be durable.
     if (segments.bytes === 0) {
-      await this.#context.folders.make(this.#log.folder);
+      await this.#context.folders.make(this.#log.files.folder);
       this.#files.onFolderCreated();
     }
-    await this.#hooks.markActive();
+    await this.#log.metadata.markActive();
     return segments;
   }
 
   #onWritten(active: ActiveSegment, position: number, group: WriteGroup): void {
     this.#pending.completeWrite();
     const { baseOffset: segmentBase, endOffset } = active;
-    const isOsFlush = this.#log.config.flush === 'os';
+    const isOsFlush = this.#log.metadata.config.flush === 'os';
     if (isOsFlush || endOffset <= this.#storedEnd)
       this.#context.unstored.add(-group.bytes, -group.batches.length);
     else this.#unstored.push({ segmentBase, position, endOffset, group });
     this.#files.afterWrite(group.bytes);
     this.#writtenEnd = endOffset;
-    this.#tail.markWritten(endOffset);
+    this.tail.markWritten(endOffset);
     if (isOsFlush) {
       this.#files.markStoredInPageCache(endOffset);
       this.#advanceStored(endOffset);
@@ -391,16 +403,16 @@ export class LogWriter implements FlushTarget {
     if (active !== undefined) this.#files.beforeWrite(active);
     const isFull = error instanceof FileSystemError && error.isFull;
     const isAcknowledged = this.#storedEnd > this.#writtenEnd;
-    const shouldRetry = isAcknowledged && isFull && !this.#log.isClosed;
+    const shouldRetry = isAcknowledged && isFull && !this.#log.operations.isClosed;
     this.#hasFailed = !shouldRetry;
-    if (this.#log.isAbandoned) return;
+    if (this.#log.operations.isAbandoned) return;
     // Report this before awaiting: the journal no longer waits for this log, and could drop the
     // only copy of the batches.
     if (isAcknowledged && !shouldRetry) this.#context.onFatal(error);
     try {
       await active?.discardPartialWrite();
       if (shouldRetry) this.#retryLater(error);
-      else if (!isAcknowledged) this.#hooks.onFailure(error, this.#writtenEnd);
+      else if (!isAcknowledged) this.#log.truncation.onWriteFailed(error, this.#writtenEnd);
     } catch (truncateError) {
       // The leftover bytes would reappear as a torn tail after later batches.
       this.#context.onFatal(truncateError);

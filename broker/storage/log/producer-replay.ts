@@ -98,7 +98,7 @@ async function replay(context: LogContext, request: ReplayRequest): Promise<Prod
 /** Whether the header agrees with itself, and continues the sequence of its producer. */
 function isPlausible(header: BatchHeader, state: ProducerState): boolean {
   if (isControl(header) || isTransactional(header)) return false;
-  return header.recordCount === header.lastOffsetDelta + 1 && state.check(header).kind === 'append';
+  return header.recordCount === header.lastOffsetDelta + 1 && state.check(header).kind === 'fresh';
 }
 
 /** It is raised before any segment is deleted. */

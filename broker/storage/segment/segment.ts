@@ -8,7 +8,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { SparseIndex } from '../core/sparse-index.ts';
-import { writeAll } from '../disk/file-system.ts';
+import { FileSystemError, writeAll } from '../disk/file-system.ts';
 import type { IoWatchdog } from '../flush/io-watchdog.ts';
 import type { LogPosition } from '../log-metadata.ts';
 import type { HandleLease, HandlePool, LeaseHolder } from './handle-pool.ts';
@@ -268,4 +268,12 @@ export function corruptionError(
 ): HighwaterError {
   const message = `segment ${path} is corrupt at byte ${position}: ${reason}`;
   return new HighwaterError('CORRUPT_LOG', message, { details: { path, position } });
+}
+
+/** Maps unreadable-disk errors to CORRUPT_LOG, including those from merely opening a file. */
+export function asLogError(caught: unknown): HighwaterError {
+  if (!(caught instanceof FileSystemError) || !caught.isUnreadable)
+    return HighwaterError.from(caught);
+  const { message, path } = caught;
+  return new HighwaterError('CORRUPT_LOG', message, { cause: caught, details: { path } });
 }

@@ -229,7 +229,10 @@ describe('ControllerChannel with a late response', () => {
     const header = readBatchHeader(bytes, 0);
     if (header.kind !== 'batch') throw new Error(header.kind);
     const options = { acks: 'all', deadlineMs: Infinity, expectedOffset: undefined } as const;
-    driver.produce(bytes, header, options, ({ kind }) => results.push(kind));
+    driver.produce(
+      { ...options, batch: bytes, header, verdict: driver.log.producers.check(header) },
+      ({ kind }) => results.push(kind),
+    );
     await world.settle();
     report(2, 2, 1);
     expect(results).toEqual([]);
@@ -333,7 +336,7 @@ describe('ControllerChannel election reports', () => {
       const replica = {
         partition,
         state,
-        log: { epochs: [] },
+        log: { epochs: [], integrity: {} },
         step,
       } as unknown as PartitionDriver;
       step();
@@ -389,7 +392,8 @@ describe('ControllerChannel election reports', () => {
       ...{ topicId: topicId(uuid(1)), partition: partitionNumber(0) },
       state: { role: { kind: 'electing' }, metadata: { leader: undefined, leaderEpoch: epoch } },
       // The log was damaged once and has been repaired, so `intactEnd` must be ignored.
-      log: { logStartOffset: 0, intactEnd: 5, epochs: [] },
+      intactEnd: 5,
+      log: { logStartOffset: 0, epochs: [], integrity: { isDamaged: false } },
       step: sendReport,
     } as unknown as PartitionDriver;
 

@@ -28,7 +28,7 @@ describe('cleanup of removed replicas', () => {
     const before = liveHeapBytes();
     const state = { streams: 1, forfeitedEpoch: 1 };
     for (let number = 0; number < count; number++) {
-      former.add({ ...keyOf(number), state, log: { pendingChanges: undefined } });
+      former.add({ ...keyOf(number), state, changes: { pending: undefined } });
       former.forget(keyOf(number));
     }
     expect(liveHeapBytes() - before).toBeLessThan(count * 16);
@@ -52,7 +52,7 @@ describe('closing a replica during a truncation', () => {
     if (log === undefined) throw new Error('expected a log');
     log.append([0, 2].map((baseOffset) => batch({ baseOffset, count: 2, epoch: 1 })));
     log.setHighWatermark(offset(start));
-    await world.run(log.deleteRecords(offset(start)));
+    await world.run(log.retention.deleteRecords(offset(start)));
     manager.apply(created);
     await world.settle(20_000);
 
@@ -95,7 +95,7 @@ describe('closing a replica during a truncation', () => {
 
   it('opens the next replica only after the truncation has finished', async () => {
     const { world, manager, log } = await startTruncation({ start: 0, to: 2 });
-    void log.markDamage(offset(1));
+    void log.integrity.markDamage(offset(1));
     // Any metadata change closes the corrupt replica, and an election reopens it.
     const led = state([1, 2, 3], { partitionEpoch: partitionEpoch(2) });
     const changed = after(created, record('partitionChanged', { topicId: theTopic, state: led }));
@@ -130,14 +130,14 @@ describe('a replica reopened after corruption', () => {
     const [log] = await world.run(world.directory.create([key]));
     if (log === undefined) throw new Error('expected a log');
     log.append([0, 1].map((baseOffset) => batch({ baseOffset, epoch: 1, payload: 100 })));
-    await world.run(log.flush());
+    await world.run(log.checkpoints.flush());
     manager.apply(image);
     await world.settle();
     const [former] = manager.replicas();
     if (former === undefined) throw new Error('expected an open replica');
     flipBit(world.disk, `/data/logs/${logName(key)}/00000000000000000000.log`, 8 * 300);
     world.stores.flushMs = 500;
-    await world.time.runUntil(() => log.damage !== undefined, 10_000);
+    await world.time.runUntil(() => log.integrity.damage !== undefined, 10_000);
     const next = async () => {
       await world.time.runUntil(
         () => ![undefined, former].includes([...manager.replicas()][0]),
@@ -166,7 +166,7 @@ describe('a replica reopened after corruption', () => {
     expect(await next()).toMatchObject({ verifiedEpoch: 1 });
     world.powerLoss(new SeededRandom(1), 'drop');
     await world.start();
-    expect(world.directory.get(key)?.verifiedEpoch).toBe(1);
+    expect(world.directory.get(key)?.metadata.verifiedEpoch).toBe(1);
   });
 
   it('does not resume leading an epoch from which it resigned before reopening', async () => {
@@ -188,7 +188,7 @@ describe('a replica reopened after corruption', () => {
     await world.settle();
     const slow = world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.log$/)), hang);
     former.log.append([batch({ baseOffset: 1, epoch: 1 })]);
-    await world.run(former.log.markDamage(offset(0)));
+    await world.run(former.log.integrity.markDamage(offset(0)));
     const led = state([1, 2, 3], { partitionEpoch: partitionEpoch(2) });
     manager.apply(after(created, record('partitionChanged', { topicId: theTopic, state: led })));
     manager.apply(opened);
@@ -244,6 +244,6 @@ describe('a replica reopened after a full disk', () => {
     expect([...manager.replicas()].map(({ state }) => state.verifiedEpoch)).toEqual([1]);
     world.powerLoss(new SeededRandom(1), 'drop');
     await world.start();
-    expect(world.directory.get(former)?.verifiedEpoch).toBe(1);
+    expect(world.directory.get(former)?.metadata.verifiedEpoch).toBe(1);
   });
 });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { PartitionState } from '../../../broker/replication/core/state.ts';
-import { followerLags } from '../../../broker/replication/lag-measurement.ts';
+import { ReplicaStatus } from '../../../broker/replication/replica-status.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import {
@@ -18,8 +18,17 @@ import {
 
 const hour = 3_600_000;
 
+/** The lags at `nowMs`, of a replica that has led since `leaderSinceMs`. */
+function followerLags(state: PartitionState, nowMs: number, leaderSinceMs: number) {
+  let now = leaderSinceMs;
+  const status = new ReplicaStatus(state, { now: () => now });
+  status.onRoleChanged();
+  now = nowMs;
+  return status.followerLags();
+}
+
 function lagOfNode3(state: PartitionState, nowMs: number): number | undefined {
-  const lags = followerLags(state, nowMs, 1_000, undefined);
+  const lags = followerLags(state, nowMs, 1_000);
   return lags.find((lag) => lag.nodeId === 3)?.ms;
 }
 
@@ -103,7 +112,7 @@ describe('followerLags', () => {
       partitionEpoch: partitionEpoch(1),
     });
     report(state, 3, 950);
-    const lags = followerLags(state, 0, 0, undefined);
+    const lags = followerLags(state, 0, 0);
     expect(lags.find((lag) => lag.nodeId === 3)?.records).toBe(50);
   });
 });

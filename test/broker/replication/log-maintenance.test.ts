@@ -193,7 +193,7 @@ describe('LogMaintenance', () => {
     for (let tries = 0; tries < 5; tries++) {
       fresh.append([batch({ baseOffset: 0 })]);
       await world.settle();
-      rejections.push(world.log(0).checkAppend(1));
+      rejections.push(world.log(0).capacity.checkAppend(1));
       await world.settle(5_000);
     }
     expect(rejections.slice(1)).not.toContain('DISK_FULL');
@@ -218,7 +218,7 @@ describe('LogMaintenance', () => {
     maintenance.start();
     for (let attempt = 0; attempt < 3; attempt++) {
       const range = { maxBytes: 1_000, upTo: offset(10) };
-      const reading = Promise.resolve(drivers[0]?.log.borrow(offset(at), range));
+      const reading = Promise.resolve(drivers[0]?.reader.read({ ...range, from: offset(at) }));
       await expect(world.run(reading)).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
       await world.settle(6_000);
       expect(damages).toMatchObject([{ at, reason: 'checksum mismatch' }]);
@@ -233,7 +233,9 @@ describe('LogMaintenance', () => {
     const { maintenance, drivers, damages } = await setup(world);
     const read = (at: number) =>
       world.run(
-        Promise.resolve(drivers[0]?.log.borrow(offset(at), { maxBytes: 1, upTo: offset(10) })),
+        Promise.resolve(
+          drivers[0]?.reader.read({ from: offset(at), maxBytes: 1, upTo: offset(10) }),
+        ),
       );
     await read(0);
     const name = (await world.files())[1] ?? '';
@@ -340,7 +342,7 @@ describe('compaction of several logs', () => {
     await world.settle(45_000);
     expect(passes()).toEqual([[1, 'done']]);
     const [large, ...others] = maintenance.compaction.backlog();
-    expect([large?.dirtyBytes, others]).toEqual([world.log(0).bytes, []]);
+    expect([large?.dirtyBytes, others]).toEqual([world.log(0).files.bytes, []]);
     expect(large?.delayMs).toBeGreaterThan(40_000);
     await world.settle(60_000);
     expect(maintenance.compaction.backlog()).toEqual([]);

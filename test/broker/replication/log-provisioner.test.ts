@@ -74,7 +74,7 @@ describe('LogProvisioner on a full disk', () => {
     diskFull.remove();
     await world.settle(2_000);
     const hosted = [...manager.replicas()].filter(({ topicId }) => topicId === theTopic);
-    expect(hosted.map((driver) => driver.log.checkAppend(0))).toEqual(
+    expect(hosted.map((driver) => driver.log.capacity.checkAppend(0))).toEqual(
       Array(logCount).fill(undefined),
     );
     const kept = await world.disk.mount(world.clock).list('/data/quarantine');

@@ -25,7 +25,10 @@ describe('a replica during a truncation', () => {
     const header = readBatchHeader(bytes, 0);
     if (header.kind !== 'batch') throw new Error('expected a valid batch');
     const options = { acks: 'leader', deadlineMs: 1e9, expectedOffset: undefined } as const;
-    driver.produce(bytes, header, options, (result) => results.push(result));
+    driver.produce(
+      { ...options, batch: bytes, header, verdict: driver.log.producers.check(header) },
+      (result) => results.push(result),
+    );
     return results;
   }
 
@@ -54,7 +57,7 @@ describe('a replica during a truncation', () => {
 
     // A slow flush delays the truncation.
     world.stores.flushMs = 1_000;
-    const flushed = log.flush();
+    const flushed = log.checkpoints.flush();
     const at = { epoch: leaderEpoch(1), endOffset: offset(1) };
     const { streams: stream } = driver.state;
     const response = { kind: 'diverged', ...at } as const;
@@ -150,7 +153,7 @@ describe('a replica with a read beyond the log end', () => {
     driver.step({ kind: 'lease', isHeld: false });
     expect(decideRead(driver.state, beyond)).toMatchObject({ kind: 'wait' });
     const verdicts: unknown[] = [];
-    driver.onceChanged(() => verdicts.push(decideRead(driver.state, beyond)));
+    driver.reader.onceChanged(() => verdicts.push(decideRead(driver.state, beyond)));
     driver.step({ kind: 'lease', isHeld: true });
     expect(verdicts).toMatchObject([{ kind: 'rejected', code: 'OFFSET_OUT_OF_RANGE' }]);
   });
@@ -172,7 +175,7 @@ describe('a replica with a read beyond the log end', () => {
     await transfer();
     expect(step()).toEqual({ kind: 'wait', isBehind: true });
     const woken: unknown[] = [];
-    driver.onceChanged(() => woken.push(step()));
+    driver.reader.onceChanged(() => woken.push(step()));
     driver.step({ kind: 'transfer-cancelled' });
     expect(woken).toMatchObject([
       { kind: 'failed', data: { failure: { code: 'OFFSET_OUT_OF_RANGE' } } },
@@ -248,7 +251,7 @@ describe('a replica following an uncleanly elected leader', () => {
   it('starts the log at the truncation offset when a concurrent deletion passes it', async () => {
     const { world, log, driver } = await threeRecords();
     world.stores.flushMs = 100;
-    const deleting = driver.deleteRecords(offset(2));
+    const deleting = driver.retention.deleteRecords(offset(2));
     driver.step({ kind: 'metadata', metadata: metadata(unclean) });
     await world.run(deleting);
     await world.settle(20_000);
@@ -266,7 +269,7 @@ describe('a replica following an uncleanly elected leader', () => {
     expect(failures).toMatchObject([{ code: 'DISK_FULL', logEndOffset: 3 }]);
     expect(log.logEndOffset).toBe(3);
     // The log accepts appends, so the health check will reopen the replica.
-    expect(driver.log.checkAppend(100)).toBeUndefined();
+    expect(driver.log.capacity.checkAppend(100)).toBeUndefined();
   });
 });
 

@@ -53,7 +53,7 @@ async function waitingForRepair() {
   if (log === undefined) throw new Error('expected a log');
   for (let at = 0; at < 6; at++) log.append([batch({ baseOffset: at, epoch: 1 })]);
   await world.settle();
-  await world.run(log.markDamage(offset(4)));
+  await world.run(log.integrity.markDamage(offset(4)));
   const created = after(clusterOf(1, 2, 3), topicWith(state([2, 1, 3])));
   await world.run(manager.start(created));
   expect([...manager.replicas()]).toEqual([]);
@@ -128,7 +128,7 @@ describe('ReplicaManager', () => {
     await world.run(manager.settled());
     const [driver] = manager.replicas();
     expect(driver?.state.role.kind).toBe('follower');
-    expect(driver?.log.checkAppend(100)).toBeUndefined();
+    expect(driver?.log.capacity.checkAppend(100)).toBeUndefined();
     manager.stop();
   });
 
@@ -165,7 +165,10 @@ describe('ReplicaManager', () => {
       manager.leaseChanged(false);
     };
     const options = { acks: 'none' as const, deadlineMs: 10_000, expectedOffset: undefined };
-    driver.produce(bytes, header, options, (result) => results.push(result));
+    driver.produce(
+      { ...options, batch: bytes, header, verdict: driver.log.producers.check(header) },
+      (result) => results.push(result),
+    );
     expect(results).toEqual([{ kind: 'failed', code: 'LEASE_LOST', outcome: 'not-written' }]);
     manager.stop();
   });
@@ -465,7 +468,7 @@ describe('ReplicaManager with a replica that fails before it is elected', () => 
 
   it('resigns if corruption was found in its log', async () => {
     const { world, manager, driver, resigned } = await inElection();
-    await world.run(driver.log.markDamage(offset(0)));
+    await world.run(driver.log.integrity.markDamage(offset(0)));
     manager.apply(elected);
     await world.run(manager.settled());
     expect([...manager.replicas()]).toEqual([]);
@@ -495,9 +498,7 @@ describe('ReplicaManager on a full disk', () => {
     const header = readBatchHeader(bytes, 0);
     if (header.kind !== 'batch') throw new Error('expected a valid batch');
     leader.produce(
-      bytes,
-      header,
-      { acks: 'leader', deadlineMs: 1e9, expectedOffset: undefined },
+      { batch: bytes, header, verdict: { kind: 'fresh' }, acks: 'leader', deadlineMs: 1e9 },
       () => {},
     );
     await world.settle(5_000);

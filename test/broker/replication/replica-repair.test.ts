@@ -28,7 +28,7 @@ describe('repair of a corrupt replica', () => {
     const repair = new ReplicaRepair(nodeId(2));
     const partition = state([1, 2, 3], { isr: nodes(1, 3) });
 
-    await world.run(log.markDamage(offset(4)));
+    await world.run(log.integrity.markDamage(offset(4)));
     repair.forget(log);
     expect(repair.decide(log, partition)).toBe('truncate');
     await world.run(repair.truncate(log, partition));
@@ -36,7 +36,7 @@ describe('repair of a corrupt replica', () => {
     await world.settle();
     expect(repair.decide(log, partition)).toBe('open');
 
-    await world.run(log.markDamage(offset(2)));
+    await world.run(log.integrity.markDamage(offset(2)));
     repair.forget(log);
     expect(repair.decide(log, partition)).toBe('truncate');
     await world.run(repair.truncate(log, partition));
@@ -50,9 +50,9 @@ describe('repair of a corrupt replica', () => {
     const log = await world.create();
     await world.appendSingly(log, 6, 200);
     log.setHighWatermark(offset(6));
-    await world.run(log.markDamage(offset(2)));
+    await world.run(log.integrity.markDamage(offset(2)));
     world.stores.flushMs = 100;
-    const deleted = log.deleteRecords(offset(4));
+    const deleted = log.retention.deleteRecords(offset(4));
     await world.settle();
     expect(log.logStartOffset).toBe(0);
     const partition = state([1, 2, 3], { isr: nodes(1, 3) });
@@ -68,17 +68,17 @@ describe('repair of a replica that is corrupted again', () => {
     const key = { topicId: theTopic, partition: partitionNumber(0) };
     const [log] = await world.run(world.directory.create([key]));
     if (log === undefined) throw new Error('expected a log');
-    await world.run(log.markDamage(offset(0)));
+    await world.run(log.integrity.markDamage(offset(0)));
     const behind = after(clusterOf(1, 2, 3), topicWith(state([1, 2, 3], { isr: nodes(1, 3) })));
     await world.run(manager.start(behind));
     log.append([0, 1].map((baseOffset) => batch({ baseOffset, epoch: 1, payload: 100 })));
-    await world.run(log.flush());
+    await world.run(log.checkpoints.flush());
     flipBit(world.disk, `/data/logs/${logName(key)}/00000000000000000000.log`, 8 * 300);
 
     world.stores.flushMs = 5;
-    await world.time.runUntil(() => log.damage?.at === 1, 10_000);
+    await world.time.runUntil(() => log.integrity.damage?.at === 1, 10_000);
     const inSync = state([1, 2, 3], { partitionEpoch: partitionEpoch(2) });
-    expect(log.damage).toMatchObject({ at: 1 });
+    expect(log.integrity.damage).toMatchObject({ at: 1 });
     manager.apply(after(behind, record('partitionChanged', { topicId: theTopic, state: inSync })));
     await world.run(manager.settled());
     expect(world.directory.damagedLogs()).toEqual([key]);
@@ -114,17 +114,17 @@ describe('a repaired replica that appears in the ELR', () => {
     const [log] = await world.run(world.directory.create([key]));
     if (log === undefined) throw new Error('expected a log');
     log.append([batchAt(0), batchAt(1)]);
-    await world.run(log.flush());
-    await world.run(log.markDamage(offset(1)));
+    await world.run(log.checkpoints.flush());
+    await world.run(log.integrity.markDamage(offset(1)));
     const before = after(clusterOf(1, 2, 3), topicWith(state([1, 2, 3], sets)));
     await world.run(manager.start(before));
     expect(log.logEndOffset).toBe(1);
     if (isRefilled) log.append([batchAt(1)]);
-    await world.run(log.flush());
+    await world.run(log.checkpoints.flush());
 
     const later = state([1, 2, 3], { ...eligible, partitionEpoch: partitionEpoch(2) });
     manager.apply(after(before, record('partitionChanged', { topicId: theTopic, state: later })));
-    expect(log.damage !== undefined).toBe(isMarked);
+    expect(log.integrity.damage !== undefined).toBe(isMarked);
     manager.stop();
   });
 });
@@ -166,12 +166,12 @@ describe('corruption found by a truncation', () => {
       }
       await injectDamage(world, follower);
 
-      await world.run(follower.log.truncate(offset(3), false));
+      await world.run(follower.changes.truncate(offset(3), false));
       expect(follower.state.role).toMatchObject({ kind: 'stopped', reason: 'log-failed' });
       expect(emitted).toContain('CORRUPT_LOG');
       await world.settle(10_000);
       await world.run(manager.settled());
-      expect(world.directory.get(follower)?.damage).toMatchObject({ at: 1 });
+      expect(world.directory.get(follower)?.integrity.damage).toMatchObject({ at: 1 });
       manager.stop();
     },
   );

@@ -1,7 +1,8 @@
 /** Replication between two brokers at a scale where messages no longer fit in one frame. */
 
 import { describe, expect, it } from 'vitest';
-import type { LogSubscriber, Replica } from '../../../broker/replication/replica.ts';
+import type { LogSubscriber } from '../../../broker/replication/leader/log-subscribers.ts';
+import type { Replica } from '../../../broker/replication/replica.ts';
 import { ReplicationStreams } from '../../../broker/replication/replication-streams.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
@@ -22,11 +23,13 @@ function replicas(behavior: Partial<Replica>): Replica[] {
   const alike = {
     highWatermark: end,
     log,
+    reader: {},
+    status: {},
     state: { log: { logStartOffset: offset(0) }, role: { kind: 'leader' } },
   };
   return Array.from({ length: count }, (_, partition) => {
     const place = { topicId: topicId(uuid(1)), partition: partitionNumber(partition) };
-    return { ...place, ...alike, removeSubscriber() {}, ...behavior } as unknown as Replica;
+    return { ...place, ...alike, ...behavior } as unknown as Replica;
   });
 }
 
@@ -37,7 +40,10 @@ describe('ReplicationStreams at scale', { tags: 'slow' }, () => {
     const received = { responses: 0, watermarks: 0, reports: 0, losses: 0 };
     const subscribers: LogSubscriber[] = [];
     const led = replicas({
-      addSubscriber: (subscriber) => void subscribers.push(subscriber),
+      subscribers: {
+        add: (subscriber: LogSubscriber) => subscribers.push(subscriber),
+        remove() {},
+      } as never,
       step(input) {
         if (input.kind === 'follower-reported') received.reports++;
         if (input.kind !== 'follower-opened') return;

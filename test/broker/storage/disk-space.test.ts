@@ -100,7 +100,7 @@ describe('reserved free disk space', () => {
       await world.settle();
     }
     compacted.setHighWatermark(offset(6));
-    await world.run(compacted.flush());
+    await world.run(compacted.checkpoints.flush());
     const slow = world.disk.faults.add(allOf(onOperation('write'), onPath(/cleaned/)), hang);
     const request = {
       throttle: new TokenBucket(world.clock, 1e9),
@@ -126,7 +126,7 @@ describe('reserved free disk space', () => {
     await world.settle();
     world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.bytes$/)), hang);
     const truncations = Promise.allSettled(
-      [0, 1, 2].map((at) => world.log(at).truncateTo(offset(0), { keepCopy: true })),
+      [0, 1, 2].map((at) => world.log(at).truncation.truncateTo(offset(0), { keepCopy: true })),
     );
     await world.settle();
     expect(world.disk.freeBytes).toBeGreaterThanOrEqual(reserveBytes / 2);
@@ -167,7 +167,7 @@ describe('reserved free disk space', () => {
 describe('backing up truncated or corrupt data on a nearly full disk', () => {
   it('fails recovery with DISK_FULL, leaving no partial copy, until there is space', async () => {
     const world = await almostFull();
-    await world.run(world.log().setVerifiedEpoch(leaderEpoch(1)));
+    await world.run(world.log().metadata.setVerifiedEpoch(leaderEpoch(1), world.log().storedEnd));
     world.kill();
     corruptFromOffset3(world);
     for (let tries = 0; tries < 2; tries++) {
@@ -188,10 +188,10 @@ describe('backing up truncated or corrupt data on a nearly full disk', () => {
     const world = await almostFull();
     // Trigger a new free-space sample and let it complete.
     await world.settle(1_000);
-    expect(world.log().checkAppend(1)).toBeUndefined();
+    expect(world.log().capacity.checkAppend(1)).toBeUndefined();
     await world.settle();
     const writes = world.disk.countOf('write');
-    const truncation = world.run(world.log().truncateTo(offset(2), { keepCopy: true }));
+    const truncation = world.run(world.log().truncation.truncateTo(offset(2), { keepCopy: true }));
     await expect(truncation).rejects.toMatchObject({ isFull: true });
     expect(world.disk.countOf('write')).toBe(writes);
     expect(world.log().logEndOffset).toBe(10);
@@ -204,7 +204,7 @@ describe('backing up truncated or corrupt data on a nearly full disk', () => {
       allOf(onOperation('open'), onPath(/\/kept\//)),
       failWith('ENOSPC'),
     );
-    const truncation = world.run(world.log().truncateTo(offset(3), { keepCopy: true }));
+    const truncation = world.run(world.log().truncation.truncateTo(offset(3), { keepCopy: true }));
     await expect(truncation).rejects.toMatchObject({ isFull: true });
     expect(openFailure.hitCount).toBe(1);
     await world.run(world.directory.delete([keyOf(0)]));

@@ -26,7 +26,7 @@ export async function expectDamageToOutlastCrashes(): Promise<void> {
     const isTruncated = world.disk.file(path).size === bytes;
     await world.start();
     ok(
-      world.log().damage?.at === 1,
+      world.log().integrity.damage?.at === 1,
       `rule torn-tail-or-corruption: a crash after ${events} events hid the damage`,
     );
     if (isTruncated) return;

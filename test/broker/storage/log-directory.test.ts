@@ -99,11 +99,11 @@ describe('LogDirectory.damagedLogs', () => {
     const suspects = (): TopicIdPartition[] => world.directory.damagedLogs(true);
     await world.start();
     const logs = [await world.create(0), await world.create(1), await world.create(2)];
-    for (const log of logs.slice(1)) log.configure(osFlushConfig);
+    for (const log of logs.slice(1)) log.metadata.configure(osFlushConfig);
     for (const log of logs) log.append([batch({ baseOffset: 0 })]);
     await world.settle();
     // Switching back to flush=ack does not flush the earlier batch.
-    logs[2]?.configure(world.config);
+    logs[2]?.metadata.configure(world.config);
     await world.run(world.directory.checkpoint());
     world.powerLoss(new SeededRandom(1), 'drop');
     for (const _ of ['a start', 'another start before the loss is reported']) {
@@ -124,7 +124,7 @@ describe('LogDirectory.damagedLogs', () => {
     const log = await world.create();
     log.append([batch({ baseOffset: 0 })]);
     await world.settle();
-    log.configure({ ...world.config, flush: 'os' });
+    log.metadata.configure({ ...world.config, flush: 'os' });
     log.append([batch({ baseOffset: 1 })]);
     await world.settle();
     expect(log.storedEnd).toBe(2);
@@ -166,7 +166,7 @@ describe('LogDirectory.delete', () => {
     for (const partition of [0, 1, 2]) {
       const log = await world.create(partition);
       log.append([batch({ baseOffset: 0, payload: 100 })]);
-      await world.run(log.flush());
+      await world.run(log.checkpoints.flush());
     }
     await world.run(world.directory.delete([keyOf(0), keyOf(2)]));
     await world.crash();
@@ -230,7 +230,8 @@ describe('LogDirectory.delete', () => {
     await world.start();
     const keys = Array.from({ length: 300 }, (_, partition) => keyOf(partition));
     const logs = await world.run(world.directory.create(keys));
-    const closed = (): number => logs.filter((log) => log.checkAppend(1) === 'CLOSED').length;
+    const closed = (): number =>
+      logs.filter((log) => log.capacity.checkAppend(1) === 'CLOSED').length;
     const closedByNextTick = new Promise<number>((resolve) =>
       world.clock.soon(() => resolve(closed())),
     );

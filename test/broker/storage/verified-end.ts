@@ -11,7 +11,7 @@ export async function recoverBelowVerifiedEnd(): Promise<PartitionLog> {
   await world.start();
   const log = await world.create();
   await world.appendSingly(log, 3, 100);
-  await world.run(log.setVerifiedEpoch(leaderEpoch(7)));
+  await world.run(log.metadata.setVerifiedEpoch(leaderEpoch(7), log.storedEnd));
   const path = `/data/logs/${logName(keyOf(0))}/00000000000000000000.log`;
   truncateFile(world.disk, path, 2 * batch({ baseOffset: 0, payload: 100 }).length);
   await world.crash();

@@ -61,10 +61,10 @@ export class FakePartition {
       throw new HighwaterError('CORRUPT_BATCH', 'not a whole batch');
     const verdict = this.#producers.check(header);
     if (verdict.kind === 'duplicate') {
-      const { baseOffset, lastOffset } = verdict.batch;
-      return { base: offset(baseOffset), last: offset(lastOffset), isDuplicate: true };
+      const { baseOffset, endOffset } = verdict;
+      return { base: baseOffset, last: offset(endOffset - 1), isDuplicate: true };
     }
-    if (verdict.kind === 'reject') throw new HighwaterError(verdict.code, 'the sequence');
+    if (verdict.kind === 'rejected') throw new HighwaterError(verdict.code, 'the sequence');
     if (expectedOffset !== undefined && expectedOffset !== this.end)
       throw new HighwaterError('OFFSET_MISMATCH', `the log ends at ${this.end}`);
     const base = this.end;

@@ -231,7 +231,7 @@ export const harnesses: readonly Harness[] = [
     areas: ['storage'],
     lastSeed: 1,
     load: loader<typeof VerifiedEnd>('test/broker/storage/verified-end.ts', async (module) => {
-      const { damage } = await module.recoverBelowVerifiedEnd();
+      const { damage } = (await module.recoverBelowVerifiedEnd()).integrity;
       ok(
         damage,
         'rule replica-eligibility: a log that lost verified records is not marked as damaged',

@@ -3,8 +3,8 @@
  * offset of every epoch, and each producer's latest batch is recognized as a duplicate.
  */
 
-import type { ProducerVerdict } from '../../../broker/replication/core/inputs.ts';
 import type { EpochHistory } from '../../../broker/storage/core/epoch-history.ts';
+import type { SequenceVerdict } from '../../../broker/storage/core/producer-state.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { Violation } from '../world.ts';
 
@@ -13,7 +13,7 @@ export type ScannedBatch = Pick<BatchHeader, 'leaderEpoch' | 'baseOffset' | 'pro
 /** A replica's epoch history and producer state. */
 export interface DerivedState<Batch extends ScannedBatch = BatchHeader> {
   readonly history: EpochHistory;
-  checkSequence(header: Batch): ProducerVerdict | undefined;
+  checkSequence(header: Batch): SequenceVerdict | undefined;
 }
 
 /** Rebuilds the derived state from a full scan of the log. */

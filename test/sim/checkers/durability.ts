@@ -101,16 +101,21 @@ export class CommittedRecordsChecker implements ReplicaChecker {
 
   #compare(replica: ReadReplica, from: number, to: number): void {
     for (let at = from; at < to;) {
-      const read = replica.driver.log.read(offset(at), { maxBytes: 1_000_000, upTo: offset(to) });
+      const read = replica.driver.reader.read({
+        from: offset(at),
+        maxBytes: 1_000_000,
+        upTo: offset(to),
+      });
       if (read instanceof Promise) {
         const start = at;
         read.then(
-          (batches) => this.#reportViolations(() => this.#compareFrom(replica, batches, start, to)),
+          ({ buffers }) =>
+            this.#reportViolations(() => this.#compareFrom(replica, buffers, start, to)),
           () => this.#world.reach('comparison of a dead replica'),
         );
         return;
       }
-      const next = this.#compareBatches(replica, read, to);
+      const next = this.#compareBatches(replica, read.buffers, to);
       if (next <= at) return;
       at = next;
     }

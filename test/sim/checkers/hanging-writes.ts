@@ -9,7 +9,7 @@ import type { PartitionDriver } from '../../../broker/replication/partition-driv
 import type { ReportHangingTransactionRequest } from '../../../proto/generated/highwater/peer/v1/control.ts';
 import { transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { groupSubject } from '../../../proto/model/cluster/event-subjects.ts';
-import type { BatchHeader } from '../../../proto/records/batch-header.ts';
+import { type BatchHeader, batchHeaders } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import type { Checker } from '../world.ts';
@@ -53,9 +53,10 @@ export class HangingWriteChecker implements Checker {
     this.#seen.add(replica);
     if (this.#cluster.image.topics.get(replica.topicId)?.name !== transactionsTopic) return;
     const produce = replica.produce.bind(replica);
-    replica.produce = (batch, header, options, done) =>
-      produce(batch, header, options, (result) => {
-        if (result.kind !== 'failed') this.#onCommitted(batch, header);
+    replica.produce = (write, done) =>
+      produce(write, (result) => {
+        if (result.kind !== 'failed')
+          for (const header of batchHeaders(write.batch)) this.#onCommitted(write.batch, header);
         done(result);
       });
   }

@@ -31,17 +31,14 @@ describe('simulation check of leader leases', () => {
     replica = {
       topicId: 't',
       partition: 0,
-      produce: (_batch, _header, _options, done) => done(result),
+      produce: (_write, done) => done(result),
     };
     const broker = { id: 1, now: () => nowMs, leaseUntil: () => 100 };
     new LeaseChecker(world).watch(broker, replica);
   });
 
   const produce = async (acks: Acks): Promise<void> => {
-    const options = { acks, deadlineMs: 0, expectedOffset: undefined };
-    replica.produce(Buffer.alloc(0), undefined as never, options, (outcome) =>
-      results.push(outcome),
-    );
+    replica.produce({ acks } as never, (outcome) => results.push(outcome));
     world.time.clock.soon(() => undefined);
     await world.time.advance(1);
   };

@@ -33,9 +33,9 @@ export class LeaseChecker {
   /** Checks all future produce results of the replica. */
   watch(broker: LeasedBroker, replica: ProduceTarget): void {
     const { produce } = replica;
-    replica.produce = (batch, header, options, done) =>
-      produce.call(replica, batch, header, options, (result) => {
-        this.#checkResult(broker, replica, options.acks, result);
+    replica.produce = (write, done) =>
+      produce.call(replica, write, (result) => {
+        this.#checkResult(broker, replica, write.acks, result);
         done(result);
       });
   }

@@ -43,7 +43,8 @@ function seen(node: number, overrides: Partial<SeenReplica> = {}): SeenReplica {
       topicId: topicId('00000000-0000-4000-8000-000000000001'),
       partition: partitionNumber(0),
       state,
-      log: { read: () => [], isDamaged: false },
+      log: { integrity: { isDamaged: false }, metadata: { hasTransactions: false } },
+      reader: { read: () => ({ buffers: [] }) },
     },
     role: state.role,
     watermark: 0,
@@ -298,7 +299,7 @@ describe('CommittedRecordsChecker', () => {
     const observed = seen(node, { watermark: 1, end: 1 });
     return change({
       ...observed,
-      driver: { ...observed.driver, log: { isDamaged: false, read: () => [bytes] } },
+      driver: { ...observed.driver, reader: { read: () => ({ buffers: [bytes] }) } },
     });
   };
 

@@ -5,6 +5,7 @@
 
 import type { Role } from '../../../broker/replication/core/state.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
+import type { LogRead, ReadRange } from '../../../broker/storage/log/log-reader.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
@@ -12,10 +13,14 @@ import type { Checker } from '../world.ts';
 
 /** The part of a replica that checkers read. */
 export type WatchedReplica = Pick<PartitionDriver, 'topicId' | 'partition' | 'state'> & {
-  readonly log: Pick<PartitionDriver['log'], 'read' | 'isDamaged'> & {
-    readonly hasTransactions?: boolean;
+  readonly log: {
+    readonly integrity: { readonly isDamaged: boolean };
+    readonly metadata: { readonly hasTransactions: boolean };
   };
+  readonly reader: { read(range: ReadRange): Batches | Promise<Batches> };
 };
+
+type Batches = Pick<LogRead, 'buffers'>;
 
 /** The last observed state of a replica in one process. */
 export interface SeenReplica {

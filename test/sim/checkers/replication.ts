@@ -245,7 +245,7 @@ function mayGoBack(
   // Use the core's start offset, because storage may apply a reset some events later.
   const staysEmpty = before.logStart === before.end && log.logStartOffset === end;
   const isRecopying =
-    driver.log.hasTransactions === true &&
+    driver.log.metadata.hasTransactions &&
     metadata?.settings.isCompacted === true &&
     end === log.logStartOffset;
   return (

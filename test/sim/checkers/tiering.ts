@@ -49,7 +49,8 @@ export class TieringChecker implements Checker {
   check(): void {
     for (const node of this.#cluster.nodes) {
       for (const replica of node.replicas) {
-        const { remote, logStartOffset } = replica.log;
+        const { remote } = replica.reader;
+        const { logStartOffset } = replica.log;
         if (remote === undefined || logStartOffset === 0) continue;
         const partitionKey = `${replica.topicId}/${replica.partition}`;
         const listing = this.#listings.get(partitionKey);
@@ -79,7 +80,7 @@ export class TieringChecker implements Checker {
       const listing = this.#listings.get(partitionKey);
       const leader = cluster.replica(state.leader ?? 0, topic.topicId, state.partition);
       if (cluster.hasHalted(state)) continue;
-      if (listing === undefined || listing.manifest.endOffset !== leader?.lastStableOffset)
+      if (listing === undefined || listing.manifest.endOffset !== leader?.reader.lastStableOffset)
         return `${partitionKey} is not fully uploaded`;
       for (const key of [`manifests/${partitionKey}`, ...(listing?.keys ?? [])]) expected.add(key);
     }

@@ -60,7 +60,7 @@ export class TransactionHistory {
   advance(replica: PartitionDriver): void {
     this.#deletedBelow = Math.max(this.#deletedBelow, replica.log.logStartOffset);
     while (this.#end < replica.highWatermark) {
-      const batch = this.#appended.get(`${replica.epochAt(offset(this.#end))}@${this.#end}`);
+      const batch = this.#appended.get(`${replica.reader.epochAt(offset(this.#end))}@${this.#end}`);
       if (batch === undefined)
         throw new Violation('audit', `no leader wrote ${this.name}@${this.#end}`);
       this.#apply(batch, firstHeader(batch));

@@ -108,7 +108,10 @@ export class TransactionChecker implements Checker {
       const history = this.#replicas.get(replica)?.history;
       const problem = history && (await checkCommittedRead(replica, history));
       if (problem !== undefined)
-        throw new Violation('rule stable-offset-matches-log', `node ${replica.nodeId}: ${problem}`);
+        throw new Violation(
+          'rule stable-offset-matches-log',
+          `node ${replica.status.nodeId}: ${problem}`,
+        );
     }
   }
 
@@ -127,7 +130,7 @@ export class TransactionChecker implements Checker {
     const append = replica.log.append.bind(replica.log);
     replica.log.append = (batches) => {
       if (replica.isLeader) for (const batch of batches) history.onAppended(batch);
-      append(batches);
+      return append(batches);
     };
     return { history, highWatermark: -1, lastStableOffset: undefined };
   }
@@ -142,9 +145,13 @@ function checkStableOffset(replica: PartitionDriver, tracked: TrackedReplica): v
   const { history } = tracked;
   const { highWatermark, log } = replica;
   history.advance(replica);
-  if (replica.isStopped || replica.state.log.isTruncating || log.lastStableOffset === undefined)
+  if (
+    replica.isStopped ||
+    replica.state.log.isTruncating ||
+    log.transactions.lastStableOffset === undefined
+  )
     return;
-  const actual = replica.lastStableOffset;
+  const actual = replica.reader.lastStableOffset;
   if (highWatermark === tracked.highWatermark && actual === tracked.lastStableOffset) return;
   tracked.highWatermark = highWatermark;
   tracked.lastStableOffset = actual;
@@ -153,18 +160,19 @@ function checkStableOffset(replica: PartitionDriver, tracked: TrackedReplica): v
   if (actual < expected || actual > max)
     throw new Violation(
       'rule stable-offset-matches-log',
-      `node ${replica.nodeId} has LSO ${actual} in ${history.name} at high watermark ${highWatermark}; expected ${expected}`,
+      `node ${replica.status.nodeId} has LSO ${actual} in ${history.name} at high watermark ${highWatermark}; expected ${expected}`,
     );
 }
 
 async function checkCommittedRead(
-  { log, lastStableOffset: below }: PartitionDriver,
+  { log, reader }: PartitionDriver,
   history: TransactionHistory,
 ): Promise<string | undefined> {
+  const below = reader.lastStableOffset;
   let next: number = log.logStartOffset;
   for (let from = log.logStartOffset; from < below;) {
     const read = hideTransactions(
-      await log.borrow(from, { maxBytes: 4_000, upTo: below, isCommitted: true }),
+      await reader.read({ from, maxBytes: 4_000, upTo: below, isCommitted: true }),
     );
     if (read.bytes === 0) return `nothing can be read at ${history.name}@${from}`;
     for (const { offset, value } of read.buffers

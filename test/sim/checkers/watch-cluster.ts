@@ -69,15 +69,15 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ClientCh
       compacts(replica) && partitions(partitionKey)?.suspects.includes(id) === true;
     // Data refetched after corruption is truncated again if the process ends before it has caught
     // up.
-    if (wasMoved || isRecopied || replica.driver.log.isDamaged) return false;
+    if (wasMoved || isRecopied || replica.driver.log.integrity.isDamaged) return false;
     // Recovery skips idle logs, so injected damage may be found only at a later restart.
-    if (node?.hasDamagedDisk === true && reopened.driver.log.isDamaged) return false;
+    if (node?.hasDamagedDisk === true && reopened.driver.log.integrity.isDamaged) return false;
     return node?.disks === disk && (node.boots === boot || isFlushed(replica));
   };
   const isRegistered = ({ node, start, driver }: SeenReplica): boolean =>
     cluster.node(node)?.starts === start &&
     // A replica with a corrupt log reports as suspect, even while in the ISR (rule replica-eligibility).
-    !(driver.state.isSuspect || driver.log.isDamaged) &&
+    !(driver.state.isSuspect || driver.log.integrity.isDamaged) &&
     cluster.image.brokers.get(node)?.brokerEpoch === driver.state.brokerEpoch;
   const leases = new LeaseChecker(world);
   const watch = new ReplicaWatch(

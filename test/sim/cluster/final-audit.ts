@@ -67,11 +67,14 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
           : readRecords(driver, driver.highWatermark, derived),
         readMs,
       );
-      logs.push({ node, found, start: driver.logStartOffset });
+      logs.push({ node, found, start: driver.reader.logStartOffset });
       // A node reads only so much producer state from disk in one tick.
       if (!isHalted)
-        await cluster.world.time.runUntil(() => driver.log.checkAppend(0) !== 'OVERLOADED', readMs);
-      if (driver.logStartOffset < driver.localStartOffset) {
+        await cluster.world.time.runUntil(
+          () => driver.log.capacity.checkAppend(0) !== 'OVERLOADED',
+          readMs,
+        );
+      if (driver.reader.logStartOffset < driver.reader.localStartOffset) {
         cluster.world.reach('replica audited through the bucket');
         if (!isHalted)
           derived.expectSameProducers(`node ${node} ${partitionKey}`, derivedState(driver));
@@ -131,7 +134,7 @@ function expectEqual(partitionKey: string, logs: readonly ReadLog[]): void {
 }
 
 function derivedState({ log, state }: PartitionDriver): DerivedState {
-  return { history: state.log.epochs, checkSequence: (header) => log.checkSequence(header) };
+  return { history: state.log.epochs, checkSequence: (header) => log.producers.check(header) };
 }
 
 async function readRecords(
@@ -140,11 +143,11 @@ async function readRecords(
   derived: DerivedStateChecker,
 ): Promise<readonly KeyedRecord[]> {
   const found: KeyedRecord[] = [];
-  if (driver.log.remote !== undefined) await driver.log.remote.refresh();
-  for (let at = driver.logStartOffset; at < below;) {
-    const batches = await driver.log.read(at, { maxBytes: 4_000_000, upTo: below });
+  if (driver.reader.remote !== undefined) await driver.reader.remote.refresh();
+  for (let at = driver.reader.logStartOffset; at < below;) {
+    const batches = await driver.reader.read({ from: at, maxBytes: 4_000_000, upTo: below });
     const before = at;
-    for (const bytes of batches) at = decodeBatches(bytes, found, derived);
+    for (const bytes of batches.buffers) at = decodeBatches(bytes, found, derived);
     if (at === before) throw new Violation('audit', `nothing can be read at ${at}`);
   }
   return found;
@@ -159,7 +162,7 @@ async function readIntactRecords(
   node: number,
   driver: PartitionDriver,
 ): Promise<readonly KeyedRecord[]> {
-  const below = offset(Math.min(driver.log.logEndOffset, driver.log.intactEnd));
+  const below = offset(Math.min(driver.log.logEndOffset, driver.intactEnd));
   const derived = new DerivedStateChecker();
   const disk = cluster.node(node)?.disk;
   const stored = disk

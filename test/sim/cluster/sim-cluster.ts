@@ -201,7 +201,7 @@ export class SimCluster {
       this.partitions().find((placed) => placed.state === state)?.topic ?? {};
     const isSuspect = (node: NodeId): boolean =>
       state.suspects.includes(node) ||
-      this.replica(node, topicId, state.partition)?.log.isDamaged === true;
+      this.replica(node, topicId, state.partition)?.log.integrity.isDamaged === true;
     const lost = semiSyncMembers.filter(isSuspect).length;
     const maxLost = this.swarm.isOverBudget ? 0 : Math.max(1, semiSyncReplicas) - 1;
     return [...isr, ...elr].every(isSuspect) || lost > maxLost;

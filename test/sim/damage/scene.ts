@@ -61,18 +61,24 @@ export async function startDamageScene(
   /** Undefined if the replica's files hold exactly one valid batch for each of the leader's offsets. */
   const problemOf = (node: SimNode, topic: string): string | undefined => {
     const driver = replica(node, topic);
-    if (driver === undefined || driver.isStopped || driver.log.isDamaged)
+    if (driver === undefined || driver.isStopped || driver.log.integrity.isDamaged)
       return 'is out of service';
     const leader = replica(cluster.node(state(topic)?.leader ?? 0) ?? node, topic);
     if (driver.highWatermark !== leader?.logEndOffset) return 'is behind';
     const batches = storedBatches(node.disk, folder(topic));
-    let next = offset(Math.min(batches[0]?.header.baseOffset ?? Infinity, driver.logStartOffset));
+    let next = offset(
+      Math.min(batches[0]?.header.baseOffset ?? Infinity, driver.reader.logStartOffset),
+    );
     for (const { baseOffset, lastOffset, leaderEpoch } of batches.map(({ header }) => header)) {
       if (baseOffset !== next) break;
-      if (lastOffset >= driver.logStartOffset && leaderEpoch !== driver.epochAt(lastOffset)) break;
+      if (
+        lastOffset >= driver.reader.logStartOffset &&
+        leaderEpoch !== driver.reader.epochAt(lastOffset)
+      )
+        break;
       next = offset(lastOffset + 1);
     }
-    const isInJournal = driver.log.unstoredBytes > 0 && driver.log.isInMemory(next);
+    const isInJournal = driver.log.capacity.unstoredBytes > 0 && driver.log.isInMemory(next);
     if (next !== driver.highWatermark && !isInJournal) return `lacks offset ${next}`;
     const files = filesIn(node.disk, folder(topic)).map((path) => contentOf(node.disk, path));
     const valid = Buffer.concat(batches.map(({ bytes }) => bytes));
@@ -157,7 +163,10 @@ export async function startDamageScene(
           const driver = replica(node, topic);
           if (driver === undefined)
             throw new Violation('records', `node ${node.id} lacks ${topic}`);
-          await time.runUntil(() => driver.lastStableOffset === driver.highWatermark, 30_000);
+          await time.runUntil(
+            () => driver.reader.lastStableOffset === driver.highWatermark,
+            30_000,
+          );
           const [found, expected] = [view(await run(readCommitted(driver))), view(records)];
           if (found.join() === expected.join()) continue;
           const [extra, missing] = [difference(found, expected), difference(expected, found)];
@@ -172,13 +181,17 @@ export async function startDamageScene(
 }
 
 async function readCommitted({
-  log,
+  reader,
   highWatermark: below,
-  logStartOffset,
 }: PartitionDriver): Promise<KeyValue[]> {
   const records: KeyValue[] = [];
-  for (let at = logStartOffset; at < below;) {
-    const read = await log.borrow(at, { maxBytes: 1_000_000, upTo: below, isCommitted: true });
+  for (let at = reader.logStartOffset; at < below;) {
+    const read = await reader.read({
+      from: at,
+      maxBytes: 1_000_000,
+      upTo: below,
+      isCommitted: true,
+    });
     for (const bytes of read.buffers)
       for (const header of batchHeaders(bytes)) {
         if (isControl(header) || read.aborted?.find(header) !== undefined) continue;

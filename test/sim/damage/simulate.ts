@@ -156,7 +156,8 @@ class DamageRun {
     await time.advance(30_000);
     for (const node of brokers) {
       const log = replica(node, 'plain')?.log;
-      const read = async (from: number) => log?.borrow(offset(from), { maxBytes: 1, upTo: below });
+      const read = async (from: number) =>
+        replica(node, 'plain')?.reader.read({ from: offset(from), maxBytes: 1, upTo: below });
       const reported = node.running?.broker?.replicaManager?.batchRepairs.unrepaired() ?? [];
       const found = reported.map(({ from, to, obstacle }) => `${obstacle} ${from}-${to}`).join();
       const isRefused = await run(

@@ -241,7 +241,7 @@ describe('CLI and admin calls when an election or reassignment is blocked', {
     await run(admin.reassignPartition({ topic: 't', partition: 0 }, [2, 3]));
     await time.advance(5_000);
     const lags = [...(cluster.node(2)?.replicas ?? [])].flatMap((replica) =>
-      replica.followerLags(),
+      replica.status.followerLags(),
     );
     expect(lags.map(({ nodeId: node, ms }) => [node, Math.round(ms / 1_000)])).toEqual([[3, 5]]);
   });

@@ -169,7 +169,7 @@ describe('rebuilding a replica with transactions', () => {
     cluster.node(4)?.start();
     await world.time.advance(4_000);
     const topicId = topicNamed(cluster.image, 't')?.topicId ?? '';
-    expect(cluster.replica(4, topicId, 0)?.lastStableOffset).toBe(3);
+    expect(cluster.replica(4, topicId, 0)?.reader.lastStableOffset).toBe(3);
     await end('commit');
     expect(await run(collect({ readFrom: 4 }))).toEqual(['open']);
   });
@@ -190,7 +190,7 @@ describe('rebuilding a replica with transactions', () => {
     cluster.node(4)?.losePower();
     // The marker is written directly, because the coordinator may depend on broker 4.
     const leader = cluster.replica(2, topicNamed(cluster.image, 't')?.topicId ?? '', 0);
-    for (const open of leader?.log.openTransactions() ?? [])
+    for (const open of [...(leader?.log.transactions.open?.values() ?? [])])
       void leader?.appendMarker({ ...open, coordinatorEpoch: 0, outcome: 'abort' }, Infinity);
     // Broker 4 is reassigned away and back before it is fenced, and keeps its log. Meanwhile every
     // assigned replica is in sync, so the leader may drop markers.

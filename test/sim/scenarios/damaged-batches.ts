@@ -183,7 +183,7 @@ async function misplaceFirstBlock(options?: Parameters<typeof startDamageScene>[
   const foreign = Buffer.concat(scene.batches(node, 'other').map(({ bytes }) => bytes));
   overwrite(node.disk, scene.batches(node, 't')[0]?.path ?? '', 0, foreign.subarray(0, 4_096));
   const read = async () =>
-    scene.replica(node, 't')?.log.borrow(offset(0), { maxBytes: 1, upTo: offset(10) });
+    scene.replica(node, 't')?.reader.read({ from: offset(0), maxBytes: 1, upTo: offset(10) });
   return { scene, expectRefused: () => rejects(scene.run(read()), { code: 'CORRUPT_LOG' }) };
 }
 
@@ -362,7 +362,9 @@ export async function expectLossReported(): Promise<DamageScene> {
   await scene.send('t', record('later'));
   for (const node of scene.brokers) {
     const read = async (from: number) =>
-      scene.replica(node, 't')?.log.borrow(offset(from), { maxBytes: 1_000_000, upTo: offset(40) });
+      scene
+        .replica(node, 't')
+        ?.reader.read({ from: offset(from), maxBytes: 1_000_000, upTo: offset(40) });
     strictEqual((await scene.run(read(0)))?.endOffset, 20);
     await rejects(scene.run(read(20)), {
       code: 'CORRUPT_LOG',

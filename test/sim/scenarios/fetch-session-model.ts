@@ -220,7 +220,7 @@ class SessionModel {
 
   #rewind(position: Position): void {
     position.topic = this.#version < 13 ? position.name : (this.#topicIds.get(position.name) ?? '');
-    position.fetchOffset = this.#replica(position)?.logStartOffset ?? 0;
+    position.fetchOffset = this.#replica(position)?.reader.logStartOffset ?? 0;
   }
 
   async #changeCluster(): Promise<unknown> {
@@ -231,7 +231,7 @@ class SessionModel {
     if (draw < 6) return client.producer().send({ ...target, value: 'x' });
     if (draw < 9) return this.#endTransaction?.() ?? this.#beginTransaction(target);
     if (draw < 11) {
-      const before = BigInt(this.#replica(position)?.lastStableOffset ?? 0);
+      const before = BigInt(this.#replica(position)?.reader.lastStableOffset ?? 0);
       return client.admin.deleteRecords({ ...target, before });
     }
     if (draw < 13) return client.admin.electLeader(target, { leader: draw - 9 });

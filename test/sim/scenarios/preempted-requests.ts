@@ -155,7 +155,7 @@ async function changeTopicDefaults({ world, cluster, client, run }: Scenario): P
   await run(client.producer().send({ topic: 'c', value: 'v' }));
   await run(client.admin.alterTopicDefaults({ 'retention.ms': 1_000 }));
   await world.time.advance(3_000);
-  expect(cluster.replica(1, topicId, 0)?.logStartOffset).toBe(1);
+  expect(cluster.replica(1, topicId, 0)?.reader.logStartOffset).toBe(1);
 }
 
 /** The simulator has no HTTP, so this drives the console's backend directly. */

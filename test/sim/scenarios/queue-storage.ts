@@ -57,7 +57,7 @@ export async function expectLocalJobsRunInOutage(respondsAfterMs: number): Promi
   work();
   await send('remote', { deliverAt: after(2_000) });
   await until('the job leaves the disks', () =>
-    replicas().every(({ localStartOffset }) => localStartOffset === 1),
+    replicas().every(({ reader }) => reader.localStartOffset === 1),
   );
   cluster.bucket.behavior = () => ({
     appliedAfterMs: undefined,
@@ -93,7 +93,7 @@ export async function expectReceiveSkipsUnreadableJob(): Promise<void> {
   ] as const) {
     await send(value, { deliverAt: after(delayMs) });
     await until('the job leaves the disks', () =>
-      replicas().every((each) => each.localStartOffset === each.logEndOffset),
+      replicas().every((each) => each.reader.localStartOffset === each.logEndOffset),
     );
   }
   const hang = {
@@ -139,7 +139,7 @@ export async function expectDelayedJobOutlivesRetention(place: 'disk' | 'bucket'
   await send('late', { deliverAt: after(3_000) });
   await time.advance(2_500);
   ok(
-    replicas().every(({ logStartOffset }) => logStartOffset === 0),
+    replicas().every(({ reader }) => reader.logStartOffset === 0),
     'rule retention-waits-for-queues: the job has expired',
   );
   match(
@@ -149,7 +149,7 @@ export async function expectDelayedJobOutlivesRetention(place: 'disk' | 'bucket'
   await run(admin.electLeader(jobs, { leader: 1 }));
   work();
   await until('the job runs (rule retention-waits-for-queues)', () => done.includes('late'));
-  await until('it expires', () => replicas().every(({ logStartOffset }) => logStartOffset === 1));
+  await until('it expires', () => replicas().every(({ reader }) => reader.logStartOffset === 1));
   deepStrictEqual((await run(admin.health())).notes, []);
 }
 
@@ -165,7 +165,7 @@ export async function expectUnknownProgressHolds(): Promise<void> {
   await time.advance(8_000);
   match((await run(admin.health())).notes.join(), /queue "mail", whose progress is unknown/);
   deepStrictEqual(
-    replicas().map(({ logStartOffset }) => logStartOffset),
+    replicas().map(({ reader }) => reader.logStartOffset),
     [0],
     'rule retention-waits-for-queues: the job has expired',
   );
@@ -180,12 +180,12 @@ export async function expectSlowestQueueHolds(): Promise<void> {
   await send('job');
   await time.advance(2_000);
   deepStrictEqual(
-    [done, replicas()[0]?.logStartOffset],
+    [done, replicas()[0]?.reader.logStartOffset],
     [['job'], 0],
     'rule retention-waits-for-queues: the job has expired',
   );
   await run(admin.deleteQueue('idle'));
-  await until('it expires with the idle queue', () => replicas()[0]?.logStartOffset === 1);
+  await until('it expires with the idle queue', () => replicas()[0]?.reader.logStartOffset === 1);
 }
 
 export async function expectLongDelayIsRefusedAlone(): Promise<void> {

@@ -111,7 +111,7 @@ describe("the simulator's safety checks", { tags: 'slow' }, () => {
     world.network.setDelay(leader.id, controller.id, { latencyMs: 300, jitterMs: 0 });
     follower.start();
     await time.runUntil(() => (replica()?.state.log.storedEnd ?? 0) >= writtenMeanwhile, 10_000);
-    expect(replica()?.log.isDamaged).toBe(true);
+    expect(replica()?.log.integrity.isDamaged).toBe(true);
     expect(state()?.isr).toEqual([leader.id]);
     follower.kill();
     follower.start();

@@ -191,7 +191,7 @@ describe('a replica with possible data loss whose ISR entry and exit arrive in o
     await run(client.producer({ acks: 'all' }).send({ topic: 't', value: 'v' }));
 
     if (cause === 'damage') {
-      for (const { log } of late.replicas) await run(log.markDamage(offset(0)));
+      for (const { log } of late.replicas) await run(log.integrity.markDamage(offset(0)));
       late.kill();
     } else late.losePower();
     await time.advance(3_000);

@@ -55,7 +55,7 @@ async function start(
   const replica = (node: number) => cluster.replica(node, topicId, 0);
   const send = (value: string) => run(client.producer().send({ topic: 't', value }));
   const untilRemote = (node = 2) =>
-    until(() => replica(node)?.localStartOffset === replica(node)?.logEndOffset);
+    until(() => replica(node)?.reader.localStartOffset === replica(node)?.logEndOffset);
   /** Writes each value into an object of its own. */
   const upload = async (...values: string[]): Promise<void> => {
     for (const value of values) {
@@ -117,12 +117,12 @@ async function kafkaOffset({ cluster, run }: Scenario, timestamp: number, node =
 
 /** Whether the replica would recognize a retry of the batch at offset 0. */
 async function knowsFirstBatch({ replica, run }: Scenario, node: number): Promise<boolean> {
-  const log = replica(node)?.log;
-  const batches = await run(
-    Promise.resolve(log?.read(offset(0), { maxBytes: 1, upTo: offset(1) }) ?? []),
+  const { log, reader } = replica(node) ?? {};
+  const read = await run(
+    Promise.resolve(reader?.read({ from: offset(0), maxBytes: 1, upTo: offset(1) })),
   );
-  return [...batchHeaders(Buffer.concat(batches))].some(
-    (header) => log?.checkSequence(header)?.kind === 'duplicate',
+  return [...batchHeaders(Buffer.concat(read?.buffers ?? []))].some(
+    (header) => log?.producers.check(header)?.kind === 'duplicate',
   );
 }
 
@@ -169,9 +169,9 @@ describe('reads of a tiered topic', () => {
     await expect(run(aborting)).rejects.toThrow('0 objects while open');
     await upload('plain');
     await run(admin.reassignPartition(target, [2, 3]));
-    await until(() => replica(3)?.isInIsr === true);
+    await until(() => replica(3)?.status.isInIsr === true);
 
-    expect(replica(3)?.log.bytes).toBe(0);
+    expect(replica(3)?.log.files.bytes).toBe(0);
     expect(await read({ readFrom: 3 })).toEqual(['plain']);
     expect(await read({ readFrom: 3, isolation: 'uncommitted' })).toEqual(['aborted', 'plain']);
     expect(await kafkaFetch(scenario, { t: 0 })).toMatchObject([
@@ -236,7 +236,7 @@ describe('uploads', () => {
     await send('b');
     await world.time.advance(2_000);
 
-    expect(replica(3)?.localStartOffset).toBe(1);
+    expect(replica(3)?.reader.localStartOffset).toBe(1);
     expect(await kafkaOffset(scenario, -2, 3)).toMatchObject({ errorCode: 56 });
     expect((await run(admin.health())).problems).toEqual([
       expect.stringContaining('1 partition is not being uploaded'),
@@ -260,7 +260,7 @@ describe('uploads', () => {
     for (const value of values) await send(value);
     const disk = cluster.node(nodeId(3))?.disk;
     if (disk !== undefined) disk.capacityBytes = disk.usedBytes + reserveBytes - 1_000_000;
-    await until(() => replica(3)?.log.hasSpaceFor(1) === false);
+    await until(() => replica(3)?.log.capacity.hasSpaceFor(1) === false);
     await send('last');
     expect(replica(3)?.isStopped).toBe(true);
 
@@ -294,7 +294,7 @@ describe('uploads', () => {
     await send('b');
     await world.time.advance(1_000);
     expect(objectKeys()).toEqual([]);
-    expect(replica(3)?.log.remote?.uploadStatus?.problem).toContain("not this cluster's bucket");
+    expect(replica(3)?.reader.remote?.uploadStatus?.problem).toContain("not this cluster's bucket");
     expect(await kafkaOffset(scenario, -2, 3)).toMatchObject({ errorCode: 56 });
 
     for (const [key, bytes] of original) objects.set(key, bytes);
@@ -317,7 +317,9 @@ describe('uploads', () => {
     await scenario.send('c');
     await world.time.advance(3_000);
     expect(objectKeys()).toHaveLength(2);
-    expect(replica(2)?.log.remote?.uploadStatus?.problem).toContain('offsets 1 to 1 are neither');
+    expect(replica(2)?.reader.remote?.uploadStatus?.problem).toContain(
+      'offsets 1 to 1 are neither',
+    );
     expect(await kafkaFetch(scenario, { t: 1 })).toMatchObject([{ errorCode: 56 }]);
 
     await run(admin.deleteRecords({ ...target, before: 2n }));
@@ -331,8 +333,8 @@ describe('uploads', () => {
     cluster.bucket.objects.delete(`manifests/${topicId}/0`);
     await send('b');
     await until(() => world.reached.has('remote-upload-failed CORRUPT_LOG'));
-    expect(replica(2)?.log.remote?.uploadStatus?.problem).toContain('is missing');
-    expect(replica(2)?.localStartOffset).toBe(1);
+    expect(replica(2)?.reader.remote?.uploadStatus?.problem).toContain('is missing');
+    expect(replica(2)?.reader.localStartOffset).toBe(1);
   });
 });
 
@@ -360,7 +362,7 @@ describe('a replica that lacks the uploaded records', () => {
         await run(producer.send({ topic: 'wide', partition, value }));
     };
     await sendToEach('uploaded');
-    await until(() => onNode(2).every((replica) => replica?.localStartOffset === 1));
+    await until(() => onNode(2).every((replica) => replica?.reader.localStartOffset === 1));
     cluster.bucket.behavior = ({ kind }) => (kind === 'put' ? forbidden : promptResponse);
     await sendToEach('local');
     await world.time.advance(20_000);
@@ -368,7 +370,8 @@ describe('a replica that lacks the uploaded records', () => {
     cluster.node(nodeId(3))?.loseDisk();
     cluster.node(nodeId(3))?.start();
     await until(() => onNode(3).every((replica) => replica?.logEndOffset === 2));
-    const producersOf = (node: number) => onNode(node).map((it) => it?.log.describeProducers());
+    const producersOf = (node: number) =>
+      onNode(node).map((it) => it?.log.producers.current?.describe());
     await until(() => producersOf(3).every((producers) => producers !== undefined));
     expect(producersOf(3).map((producers) => producers?.length)).toEqual([2, 2, 2]);
   });
@@ -383,7 +386,7 @@ describe('a replica that lacks the uploaded records', () => {
     cluster.bucket.behavior = () => forbidden;
     await world.time.advance(3_000);
     await run(admin.electLeader(target, { unclean: true }));
-    await until(() => replica(3)?.log.remote?.uploadStatus?.problem !== undefined);
+    await until(() => replica(3)?.reader.remote?.uploadStatus?.problem !== undefined);
     expect(replica(3)?.isLeader).toBe(false);
 
     cluster.bucket.behavior = () => promptResponse;
@@ -428,7 +431,7 @@ describe('turning tiering off', () => {
     await send('kept');
     const disk = cluster.node(2)?.disk;
     if (disk !== undefined) disk.capacityBytes = disk.usedBytes + reserveBytes - 100_000;
-    await until(() => replica(2)?.log.hasSpaceFor(1) === false);
+    await until(() => replica(2)?.log.capacity.hasSpaceFor(1) === false);
     const deletion = { ...target, before: 3n };
     await expect(run(admin.deleteRecords(deletion, { timeoutMs: 2_000 }))).rejects.toThrow(
       'remote storage',
@@ -437,7 +440,7 @@ describe('turning tiering off', () => {
     await run(admin.alterTopic('t', off));
     expect((await read()).map((value) => value.slice(0, 4))).toEqual(['xxxx', 'kept']);
     await run(admin.deleteRecords(deletion));
-    await until(() => replica(2)?.log.hasSpaceFor(1) === true);
+    await until(() => replica(2)?.log.capacity.hasSpaceFor(1) === true);
     await send('local');
 
     cluster.bucket.behavior = () => promptResponse;
@@ -456,7 +459,7 @@ describe('turning tiering off', () => {
     await run(admin.alterTopic('t', off));
     await run(admin.alterTopic('t', { 'remote.storage.enable': true }));
     await upload('tiered again');
-    await until(() => replica(3)?.localStartOffset === 2);
+    await until(() => replica(3)?.reader.localStartOffset === 2);
     cluster.node(2)?.kill();
     await send('after a failover');
     expect(await read()).toEqual(['tiered again', 'after a failover']);
@@ -471,7 +474,7 @@ describe('turning tiering off', () => {
     cluster.bucket.behavior = () => forbidden;
     await world.time.advance(3_000);
     await run(admin.electLeader(target, { unclean: true }));
-    await until(() => replica(3)?.log.remote?.uploadStatus?.problem !== undefined);
+    await until(() => replica(3)?.reader.remote?.uploadStatus?.problem !== undefined);
     await run(admin.alterTopic('t', off));
     expect(await send('b')).toMatchObject({ offset: 0n });
   });
@@ -516,10 +519,10 @@ describe('a distant follower of a tiered topic', () => {
     };
     write();
     cluster.node(nodeId(3))?.kill();
-    await until(() => (replica(2)?.localStartOffset ?? 0) > 20);
+    await until(() => (replica(2)?.reader.localStartOffset ?? 0) > 20);
     world.network.setDelay(nodeId(2), nodeId(3), { latencyMs: 200, jitterMs: 0 });
     cluster.node(nodeId(3))?.start();
-    expect(await world.time.runUntil(() => replica(2)?.isrSize === 2, 15_000)).toBe(true);
+    expect(await world.time.runUntil(() => replica(2)?.status.isrSize === 2, 15_000)).toBe(true);
     isWriting = false;
   });
 });

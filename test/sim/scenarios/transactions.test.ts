@@ -329,9 +329,7 @@ describe('a hanging transaction', () => {
     );
     for (const header of batchHeaders(batch))
       replica?.produce(
-        batch,
-        header,
-        { acks: 'none', deadlineMs: Number.POSITIVE_INFINITY, expectedOffset: undefined },
+        { batch, header, verdict: { kind: 'fresh' }, acks: 'none', deadlineMs: Infinity },
         () => undefined,
       );
     await time.advance(100);

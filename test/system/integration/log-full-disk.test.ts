@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DataDirectory } from '../../../broker/storage/data-directory.ts';
 import { nodeFileSystem } from '../../../broker/storage/disk/node-file-system.ts';
-import type { LogFailure, PartitionLog } from '../../../broker/storage/log/partition-log.ts';
+import type { LogFailure } from '../../../broker/storage/log/log-truncation.ts';
+import type { PartitionLog } from '../../../broker/storage/log/partition-log.ts';
 import { defaultLogConfig } from '../../../broker/storage/log-config.ts';
 import { LogDirectory } from '../../../broker/storage/log-directory.ts';
 import { logTables } from '../../../broker/storage/log-store.ts';
@@ -65,12 +66,12 @@ async function open(data: DataDirectory): Promise<LogDirectory> {
 /** Resolves when all appends are stored, or with the failure. */
 function settled(log: PartitionLog): Promise<LogFailure | undefined> {
   return new Promise((resolve) => {
-    log.setListener({
+    log.listener = {
       onStored: (storedEnd) => {
         if (storedEnd === log.logEndOffset) resolve(undefined);
       },
       onFailure: resolve,
-    });
+    };
   });
 }
 
@@ -97,7 +98,7 @@ describe.skipIf(!canMount)(title, () => {
     expect(log.storedEnd).toBe(stored);
 
     rmSync(ballast);
-    await log.flush();
+    await log.checkpoints.flush();
     const done = settled(log);
     const again = batch({ baseOffset: log.logEndOffset, payload: 50_000, fill: 2 });
     expect(log.append([again]).kind).toBe('accepted');

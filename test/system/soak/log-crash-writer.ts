@@ -84,7 +84,7 @@ async function check(log: PartitionLog): Promise<void> {
 function append(log: PartitionLog): void {
   const batches: Buffer[] = [];
   let baseOffset: number = log.logEndOffset;
-  const epoch = log.latestEpoch ?? 0;
+  const epoch = log.epochs.at(-1)?.epoch ?? 0;
   for (let left = random.below(6); left >= 0; left--) {
     const count = 1 + random.below(3);
     const payload = random.below(3000);
@@ -98,10 +98,10 @@ const logs = await openLogs();
 for (const log of logs) await check(log);
 for (const log of logs) print(['end', log.key.partition, log.logStartOffset, log.logEndOffset]);
 for (const log of logs) {
-  log.setListener({
+  log.listener = {
     onStored: (storedEnd) => print(['stored', log.key.partition, storedEnd]),
     onFailure: ({ code }) => print(['fatal', code]),
-  });
+  };
 }
 print(['running']);
 for (;;) {
@@ -112,8 +112,13 @@ for (;;) {
   if (random.below(12) === 0) {
     const to = Math.max(log.highWatermark, log.logEndOffset - random.below(30));
     print(['truncating', log.key.partition, to]);
-    print(['truncated', log.key.partition, await log.truncateTo(offset(to), { keepCopy: false })]);
+    print([
+      'truncated',
+      log.key.partition,
+      await log.truncation.truncateTo(offset(to), { keepCopy: false }),
+    ]);
   }
-  if (random.below(12) === 0) await log.deleteRecords(offset(Math.max(0, log.highWatermark - 50)));
+  if (random.below(12) === 0)
+    await log.retention.deleteRecords(offset(Math.max(0, log.highWatermark - 50)));
   await new Promise((resolve) => setTimeout(resolve, random.below(4)));
 }

@@ -81,7 +81,8 @@ export class NodeStates {
   }
 
   #addReplica(states: NodeState[], replica: PartitionDriver): void {
-    const { isrSize, logEndOffset: logEnd, storedEnd, highWatermark } = replica;
+    const { logEndOffset: logEnd, highWatermark } = replica;
+    const { isrSize, storedEnd } = replica.status;
     const [leadingEpoch, { epochs }] = [replica.leadership?.epoch ?? null, replica.log];
     const values = [leadingEpoch, isrSize, logEnd, storedEnd, highWatermark, epochs];
     if (this.#replicas.get(replica)?.every((value, at) => value === values[at])) return;
@@ -91,7 +92,7 @@ export class NodeStates {
     states.push({
       kind: 'replica',
       partition: `${topic.name}/${replica.partition}`,
-      node: replica.nodeId,
+      node: replica.status.nodeId,
       leadingEpoch,
       isrSize,
       logEnd,

@@ -63,12 +63,14 @@ describe('leadership check for linearizable reads', () => {
       get leadership() {
         return state.role.kind === 'leader' ? state.role : undefined;
       },
-      get latestOffset() {
-        return latestOffset(state);
-      },
-      onceChanged: (callback: () => void) => {
-        notifyChange = callback;
-        return () => undefined;
+      reader: {
+        get latestOffset() {
+          return latestOffset(state);
+        },
+        onceChanged: (callback: () => void) => {
+          notifyChange = callback;
+          return () => undefined;
+        },
       },
     };
     const pending = prover.prove(partition as unknown as ProvedReplica);

@@ -53,7 +53,7 @@ describe('group lag', () => {
     const { world, driver, produce, commit } = await startLeader();
     await produce(1, 10, 0, timestamp);
     await commit();
-    await world.run(driver.deleteRecords(offset(1)));
+    await world.run(driver.retention.deleteRecords(offset(1)));
     const positions = snapshotPositions(groupOf(1), image).slice(0, 1);
     const time = { clock: world.clock, endMs: Infinity };
     const lags = await world.run(

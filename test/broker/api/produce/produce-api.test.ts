@@ -163,7 +163,8 @@ describe('produce buffer retention', () => {
         await world.settle();
         await rpc.settled(reply);
       }
-      const { buffers } = await driver.log.borrow(from, {
+      const { buffers } = await driver.reader.read({
+        from: from,
         maxBytes: 1e9,
         upTo: driver.log.logEndOffset,
       });

@@ -80,7 +80,8 @@ describe('receive', () => {
         );
         expect(valuesOf(received.flat()).sort()).toEqual(values.sort());
         const producedBytes =
-          cluster.replica(2, topicNamed(cluster.image, topic)?.topicId ?? '', 0)?.log.bytes ?? 0;
+          cluster.replica(2, topicNamed(cluster.image, topic)?.topicId ?? '', 0)?.log.files.bytes ??
+          0;
         expect(workers.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0)).toBeLessThan(
           2 * producedBytes,
         );

@@ -36,7 +36,7 @@ async function replica(limits: Partial<LogLimits> = {}) {
   const coordinate = async (epoch: number, isr: readonly number[]): Promise<GroupCoordinator> => {
     lead(1, epoch, isr);
     while (driver.state.role.kind !== 'leader')
-      await world.run(new Promise<void>((moved) => void driver.onceChanged(moved)));
+      await world.run(new Promise<void>((moved) => void driver.reader.onceChanged(moved)));
     const coordinator = new GroupCoordinator({
       pool: createStatePools().open('groups', '__groups/0'),
       log: new PartitionCoordinatorLog(driver, leaderEpoch(epoch), clock),
@@ -152,7 +152,8 @@ describe('a group coordinator backed by a real partition log', () => {
     const coordinator = await coordinate(1, [1]);
     for (let at = 0; at < 20; at++)
       await world.run(coordinator.commit('g', commitRequest('', -1, at)));
-    const batches = await driver.log.read(offset(0), {
+    const { buffers: batches } = await driver.reader.read({
+      from: offset(0),
       maxBytes: 1e6,
       upTo: driver.log.logEndOffset,
     });

@@ -69,7 +69,7 @@ describe('follower on a slow disk', () => {
     const stuck = world.disk.faults.add(onOperation('sync'), hang);
     driver.step({ kind: 'metadata', metadata: metadata({ leaderEpoch: leaderEpoch(1) }) });
     await world.settle(500);
-    expect(log.logEnd).toBe(2);
+    expect(log.logEndOffset).toBe(2);
     expect(failures).toEqual([]);
     stuck.remove();
     await world.settle(2_000);
@@ -126,7 +126,7 @@ describe('follower record deletions', () => {
     sendStart(0, 100);
     await world.settle(100);
     // As if a previous replica of this log had started a retention run.
-    await world.run(log.deleteRecords(offset(60)));
+    await world.run(log.retention.deleteRecords(offset(60)));
     sendStart(50, 100);
     await world.settle(100);
     expect(driver.state.log.logStartOffset).toBe(60);
@@ -183,7 +183,7 @@ describe('follower with invalid frames', () => {
     sendBatch(0);
     send(follower);
     await world.settle(500);
-    expect([leader.seen.closes, log.logEnd]).toEqual([1, 1]);
+    expect([leader.seen.closes, log.logEndOffset]).toEqual([1, 1]);
     expect(openRequests).toMatchObject([{ logEnd: 0 }, { logEnd: 1 }]);
     sendBatch(1);
     await world.settle(500);

@@ -57,7 +57,7 @@ describe('leader-side replication flow control and errors', () => {
       await produce(2);
       await commit();
       // An empty follower needs the base offset of the batch that contains the log start.
-      if (logEndOffset === 0) await world.run(driver.deleteRecords(offset(2)));
+      if (logEndOffset === 0) await world.run(driver.retention.deleteRecords(offset(2)));
       world.disk.faults.add(allOf(onOperation('read'), nth(1)), failWith('EIO'));
       const link = dial(2);
       const responses = () =>
@@ -361,7 +361,7 @@ describe('leader-side replication after a record deletion', () => {
     const { world, driver, produce, commit, dial } = await startLeaderWithLinks();
     for (let n = 0; n < 3; n++) await produce();
     await commit();
-    await world.run(driver.deleteRecords(offset(2)));
+    await world.run(driver.retention.deleteRecords(offset(2)));
     const { frames, open } = dial(2);
     open({ incarnation: 12, stream: 1, logEndOffset: 3 });
     await world.settle();
@@ -376,7 +376,7 @@ describe('leader-side replication after a record deletion', () => {
     });
     await produce(5);
     await commit();
-    await world.run(driver.deleteRecords(offset(3)));
+    await world.run(driver.retention.deleteRecords(offset(3)));
     const { frames, open } = dial(2);
     open({ incarnation: 12, stream: 1, logEndOffset: 1 });
     await world.settle(1_000);
@@ -392,7 +392,7 @@ describe('leader-side replication after a record deletion', () => {
     });
     await produce(5);
     await commit();
-    await world.run(driver.deleteRecords(offset(4)));
+    await world.run(driver.retention.deleteRecords(offset(4)));
     const { frames, open } = dial(2);
     open({ incarnation: 12, stream: 1, logEndOffset: 2 });
     await world.settle(1_000);
@@ -413,7 +413,7 @@ describe('leader-side replication when records are deleted during a disk read', 
     follower.open({ incarnation: 12, stream: 1, logEndOffset: 1 });
     await world.settle();
     expect(stuck.hitCount).toBe(1);
-    await world.run(driver.deleteRecords(driver.highWatermark));
+    await world.run(driver.retention.deleteRecords(driver.highWatermark));
     await world.settle();
     const resume = async (): Promise<void> => {
       stuck.remove();

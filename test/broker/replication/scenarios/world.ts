@@ -4,10 +4,11 @@
  */
 
 import type { Effect } from '../../../../broker/replication/core/effects.ts';
-import type { Input, ProducerVerdict } from '../../../../broker/replication/core/inputs.ts';
+import type { Input } from '../../../../broker/replication/core/inputs.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
 import { createPartition, step } from '../../../../broker/replication/core/state-machine.ts';
 import type { EpochStart } from '../../../../broker/storage/core/epoch-history.ts';
+import type { SequenceVerdict } from '../../../../broker/storage/core/producer-state.ts';
 import type { Acks } from '../../../../proto/model/acks.ts';
 import { type NodeId, nodeId } from '../../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../../proto/model/offset.ts';
@@ -236,7 +237,7 @@ export function produce(world: World, node: NodeId, acks: Acks): number {
 /** Retries a record, which is a duplicate if the node's log has it. */
 export function retry(world: World, node: NodeId, id: number, acks: Acks): void {
   const at = brokerOf(world, node).records.findIndex((record) => record.id === id);
-  const verdict: ProducerVerdict =
+  const verdict: SequenceVerdict =
     at < 0
       ? { kind: 'fresh' }
       : { kind: 'duplicate', baseOffset: offset(at), endOffset: offset(at + 1) };
@@ -247,7 +248,7 @@ function sendRequest(
   world: World,
   node: NodeId,
   { id, acks }: { id: number; acks: Acks },
-  verdict: ProducerVerdict,
+  verdict: SequenceVerdict,
 ): void {
   // During a truncation, the real driver rejects the request before it reaches the core.
   if (brokerOf(world, node).truncation !== undefined) return;

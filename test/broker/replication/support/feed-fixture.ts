@@ -1,5 +1,6 @@
 import { FollowerFeed } from '../../../../broker/replication/leader/follower-feed.ts';
-import type { LogSubscriber, Replica } from '../../../../broker/replication/replica.ts';
+import type { LogSubscriber } from '../../../../broker/replication/leader/log-subscribers.ts';
+import type { Replica } from '../../../../broker/replication/replica.ts';
 import { FollowerFrame } from '../../../../proto/generated/highwater/peer/v1/replication.ts';
 import { nodeId, partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import {
@@ -40,7 +41,7 @@ export function createFeed(
         return offset(ends[partition] ?? 0);
       },
       isInMemory: () => !isOnDisk(partition),
-      borrowLocal: (from: number) => {
+      read: ({ from }: { from: number }) => {
         const bytes = batch({ baseOffset: from, payload: batchBytes });
         const endOffset = offset(from + 1);
         const read = { buffers: [bytes], bytes: bytes.length, endOffset, release() {} };
@@ -56,7 +57,9 @@ export function createFeed(
       log,
       state: { role: { kind: 'leader' } },
       step: () => undefined,
-      addSubscriber: (subscriber: LogSubscriber) => (subscribers[partition] = subscriber),
+      reader: {},
+      status: {},
+      subscribers: { add: (subscriber: LogSubscriber) => (subscribers[partition] = subscriber) },
     } as unknown as Replica;
   });
   const feed = new FollowerFeed({

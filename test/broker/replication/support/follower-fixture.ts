@@ -6,7 +6,7 @@ import { startReplica } from './replica-fixture.ts';
 import { type OpenRequest, type SendFrame, scriptedLeader } from './scripted-leader.ts';
 
 export async function startFollower() {
-  const reports: { readonly logEndOffset: number; readonly storedEnd: number | undefined }[] = [];
+  const reports: { readonly logEnd: number; readonly storedEnd: number | undefined }[] = [];
   const openRequests: OpenRequest[] = [];
   let send: SendFrame = () => undefined;
   const entry = (stream = openRequests.length) => {
@@ -25,7 +25,7 @@ export async function startFollower() {
       };
       send({ opened: [{ ...entry(), result: { kind: 'start', value } }] });
     },
-    ({ logEnd, storedEnd }) => void reports.push({ logEndOffset: logEnd, storedEnd }),
+    ({ logEnd, storedEnd }) => void reports.push({ logEnd, storedEnd }),
   );
   const replica = await startReplica(2, leader, { reserveBytes: 0 });
   replica.driver.step({ kind: 'metadata', metadata: metadata() });

@@ -44,7 +44,10 @@ export async function startLeader(
     });
     if (header.kind === 'error') throw new Error(header.reason);
     const options = { acks: 'leader', deadlineMs: 60_000, expectedOffset: undefined } as const;
-    driver.produce(bytes, header, options, () => {});
+    driver.produce(
+      { ...options, batch: bytes, header, verdict: driver.log.producers.check(header) },
+      () => {},
+    );
     await world.settle();
   };
   /** Reports that node 3 has stored everything, which advances the high watermark. */

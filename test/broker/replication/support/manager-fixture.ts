@@ -92,7 +92,7 @@ export async function startManagedLeader() {
       storedEnd: logEndOffset,
       logStartOffset: offset(0),
     });
-    driver.step({ kind: 'transfer', successor: follower, deadlineMs: driver.nowMs + 1_000 });
+    driver.step({ kind: 'transfer', successor: follower, deadlineMs: world.clock.now() + 1_000 });
   };
   return { world, manager, driver, leaderEpoch, stall, transfer };
 }

@@ -66,7 +66,7 @@ describe('compaction dirty ratio', () => {
   it('excludes clean segments that have been deleted', async () => {
     await putMany(40, 40);
     expect((await compact())?.kind).toBe('done');
-    await world.run(log.deleteRecords(log.logEndOffset));
+    await world.run(log.retention.deleteRecords(log.logEndOffset));
     await putMany(40, 4);
     expect((await compact())?.kind).toBe('done');
     expect((await readKey('k3')).length).toBeLessThan(5);
@@ -75,7 +75,7 @@ describe('compaction dirty ratio', () => {
   it('counts the whole log as dirty after a reset', async () => {
     await putMany(40, 40);
     expect((await compact())?.kind).toBe('done');
-    await world.run(log.resetTo(log.logEndOffset));
+    await world.run(log.truncation.resetTo(log.logEndOffset));
     await putMany(40, 4);
     expect((await compact())?.kind).toBe('done');
   });
@@ -85,7 +85,7 @@ describe('compaction lag', () => {
   it('uses the file modification time for records without timestamps', async () => {
     await createLog(0, 0);
     const compaction = { minDirtyRatio: 0, minLagMs: 60_000, deleteRetentionMs: 0 };
-    log.configure({ ...world.config, compaction });
+    log.metadata.configure({ ...world.config, compaction });
     for (let at = 0; at < 4; at++) {
       log.append([batch({ baseOffset: at, payload: 200, timestamp: -1 })]);
       await world.settle();
@@ -113,7 +113,7 @@ describe('compaction of a deleted key', () => {
     expect(await readKey('gone')).toEqual([]);
     const end = log.logEndOffset;
     await putMany(3, 2);
-    await world.run(log.truncateTo(end, { keepCopy: false }));
+    await world.run(log.truncation.truncateTo(end, { keepCopy: false }));
     await world.stop();
     await world.start();
     log = world.log();
@@ -173,7 +173,7 @@ describe('compaction of a deleted key', () => {
     const compacting = world.directory.compact(keyOf(0), request);
     await world.settle(100);
     const compaction = { minDirtyRatio: 0, minLagMs: 60_000, deleteRetentionMs: 1000 };
-    log.configure({ ...world.config, compaction });
+    log.metadata.configure({ ...world.config, compaction });
     slow.remove();
     expect((await world.run(compacting))?.kind).toBe('partial');
     await world.settle(1100);
@@ -191,7 +191,7 @@ describe('compaction of a deleted key', () => {
     await putMany(20, 2);
     await compact();
     // As when copying from a less compacted leader, the key and its tombstone reappear.
-    await world.run(log.resetTo(offset(0)));
+    await world.run(log.truncation.resetTo(offset(0)));
     await deleteKey();
     for (let pass = 0; pass < 2; pass++) {
       await putMany(12, 2);

@@ -89,7 +89,7 @@ describe('compaction concurrent with other operations', () => {
     await world.settle(100);
     expect(hanging.hitCount).toBe(1);
 
-    await world.run(log.resetTo(offset(0)));
+    await world.run(log.truncation.resetTo(offset(0)));
     for (let at = 0; at < 20; at++) {
       log.append([keyedBatch({ baseOffset: at }, [{ key: 'w', value: `v${at}` }])]);
       await world.settle();
@@ -112,7 +112,7 @@ describe('compaction concurrent with other operations', () => {
     await world.settle(100);
     expect(hanging.hitCount).toBe(1);
 
-    await world.run(world.log().truncateTo(offset(0), { keepCopy: true }));
+    await world.run(world.log().truncation.truncateTo(offset(0), { keepCopy: true }));
     hanging.remove();
     expect(await world.run(compacting)).toMatchObject({ kind: 'changed', damage: undefined });
   });
@@ -133,7 +133,7 @@ describe('compaction concurrent with other operations', () => {
     const compacting = compact(world);
     await world.settle(100);
     expect(hanging.hitCount).toBe(1);
-    await world.run(log.deleteRecords(second));
+    await world.run(log.retention.deleteRecords(second));
     hanging.remove();
     await world.run(compacting);
 
@@ -150,7 +150,7 @@ describe('compaction concurrent with other operations', () => {
     for (const { kind, path, segmentBytes } of [beforeSwap, whileWriting]) {
       const world = await singleKeyLog(20);
       const log = world.log();
-      log.configure({ ...world.config, segmentBytes });
+      log.metadata.configure({ ...world.config, segmentBytes });
       let count = kind === 'read' ? -1 : 0;
       const hanging = world.disk.faults.add(
         (operation) => operation.kind === kind && operation.path.endsWith(path) && count++ === 0,
@@ -159,7 +159,7 @@ describe('compaction concurrent with other operations', () => {
       const compacting = compact(world);
       await world.settle(100);
       expect(hanging.hitCount).toBe(1);
-      await world.run(log.deleteRecords(offset(15)));
+      await world.run(log.retention.deleteRecords(offset(15)));
       hanging.remove();
       expect((await world.run(compacting))?.kind).toBe('changed');
       expect(await world.files()).toEqual(['00000000000000000015.log']);
@@ -170,7 +170,7 @@ describe('compaction concurrent with other operations', () => {
     const world = await singleKeyLog(10);
     const log = world.log();
     const compaction = { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 0 };
-    log.configure({ ...world.config, compaction });
+    log.metadata.configure({ ...world.config, compaction });
     const slow = world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.cleaned$/)), hang);
     const compacting = compact(world);
     await world.settle();
@@ -186,7 +186,7 @@ describe('compaction concurrent with other operations', () => {
     const world = await singleKeyLog(10);
     const log = world.log();
     const compaction = { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 0 };
-    log.configure({ ...world.config, compaction });
+    log.metadata.configure({ ...world.config, compaction });
     await deleteAt10(world);
     const recordsAt = async (at: number) =>
       decodeBatches(Buffer.concat((await world.run(read(world, at))).buffers))[0]?.records;
@@ -224,7 +224,7 @@ describe('compaction concurrent with other operations', () => {
     const world = await singleKeyLog(20);
     const log = world.log();
     log.setHighWatermark(offset(0));
-    await world.run(log.flush());
+    await world.run(log.checkpoints.flush());
     log.setHighWatermark(offset(20));
     const second = world.disk.faults.add(
       allOf(onOperation('sync'), onPath(/5-\d+\.cleaned$/)),
@@ -250,7 +250,7 @@ describe('compaction concurrent with other operations', () => {
       const report = compact(world);
       await world.settle(100);
       expect(held.hitCount).toBe(1);
-      world.log().configure({ ...world.config, compaction: undefined });
+      world.log().metadata.configure({ ...world.config, compaction: undefined });
       held.remove();
       expect(await world.run(report)).toMatchObject({ kind: 'changed', recordsDropped: 0 });
     },
@@ -259,14 +259,19 @@ describe('compaction concurrent with other operations', () => {
   it('does not merge segments in a way that prevents retention', async () => {
     const world = await singleKeyLog(0);
     const log = world.log();
-    log.configure({ ...world.config, segmentBytes: 1e6, segmentMs: 900, retentionMs: 20_000 });
+    log.metadata.configure({
+      ...world.config,
+      segmentBytes: 1e6,
+      segmentMs: 900,
+      retentionMs: 20_000,
+    });
     for (let second = 0; second < 40; second++) {
       const record = { key: `k${second}`, value: 'v', timestamp: Math.floor(world.clock.wall()) };
       log.append([keyedBatch({ baseOffset: second }, [record])]);
       await world.settle(1_000);
       log.setHighWatermark(log.logEndOffset);
       await world.run(compact(world));
-      await world.run(log.applyRetention());
+      await world.run(log.retention.apply());
     }
     expect(log.logStartOffset).toBeGreaterThanOrEqual(15);
     expect(log.logStartOffset).toBeLessThanOrEqual(21);

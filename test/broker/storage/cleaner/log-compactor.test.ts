@@ -99,7 +99,7 @@ describe('log compaction', () => {
     for (const record of after.flatMap((item) => item.records)) {
       expect(record).toEqual(offsets.get(record.offset));
     }
-    expect(log.bytes).toBeLessThan(40 * 80);
+    expect(log.files.bytes).toBeLessThan(40 * 80);
   });
 
   it('keeps all records at or above the high watermark', async () => {
@@ -145,7 +145,7 @@ describe('log compaction', () => {
       ...compacted,
       compaction: { minDirtyRatio: 0, minLagMs: 60_000, deleteRetentionMs: 0 },
     };
-    log.configure(world.config);
+    log.metadata.configure(world.config);
     const timestamp = world.clock.wall();
     for (let at = 0; at < 12; at++) await put([{ key: 'k', value: `v${at}`, timestamp }]);
     await compact();
@@ -160,7 +160,7 @@ describe('log compaction', () => {
       ...compacted,
       compaction: { minDirtyRatio: 0.5, minLagMs: 0, deleteRetentionMs: 0 },
     };
-    log.configure(world.config);
+    log.metadata.configure(world.config);
     await putMany(40, 40);
     expect((await compact())?.kind).toBe('done');
     await putMany(10, 10);
@@ -181,7 +181,7 @@ describe('log compaction', () => {
     await world.crash();
     log = world.log();
     for (let at = 4; at < 9; at++) {
-      const verdict = log.checkSequence({
+      const verdict = log.producers.check({
         producerId: 7,
         producerEpoch: 0,
         baseSequence: at,
@@ -189,7 +189,7 @@ describe('log compaction', () => {
         baseOffset: 0,
         maxTimestamp: 1,
       });
-      expect(verdict).toMatchObject({ kind: 'duplicate', batch: { baseOffset: at } });
+      expect(verdict).toMatchObject({ kind: 'duplicate', baseOffset: at });
     }
   });
 
@@ -204,7 +204,7 @@ describe('log compaction', () => {
     }
     const before = latestValues(await readAll());
     // Only the first pass finds the log dirty enough. The others finish its work.
-    log.configure({
+    log.metadata.configure({
       ...compacted,
       compaction: { minDirtyRatio: 0.9, minLagMs: 0, deleteRetentionMs: 1 },
     });
@@ -221,11 +221,11 @@ describe('log compaction', () => {
   it('counts a partly compacted segment as dirty, and finishes it after a restart', async () => {
     const compaction = { minDirtyRatio: 0.5, minLagMs: 0, deleteRetentionMs: 1 };
     world.config = { ...compacted, compaction };
-    log.configure(world.config);
+    log.metadata.configure(world.config);
     await put(Array.from({ length: 200 }, (_, at) => ({ key: `k${at % 100}`, value: 'v' })));
     await putMany(1, 1);
     expect((await compact({ maxMapBytes: 0 }))?.kind).toBe('partial');
-    expect.soft(world.directory.dirtyBytes(keyOf(0))).toBe(log.bytes);
+    expect.soft(world.directory.dirtyBytes(keyOf(0))).toBe(log.files.bytes);
     await world.stop();
     await world.start();
     log = world.log(0);
@@ -239,7 +239,7 @@ describe('log compaction', () => {
     const request = { throttle, maxMapBytes: 0, mayDropTombstones: true };
     const pass = world.directory.compact(keyOf(0), request);
     await world.settle(1_500);
-    await world.run(log.deleteRecords(offset(7)));
+    await world.run(log.retention.deleteRecords(offset(7)));
     expect((await world.run(pass))?.kind).toBe('done');
     expect(latestValues(await readAll())).toEqual({ k0: 'v36', k1: 'v37', k2: 'v38', k3: 'v39' });
   });
@@ -282,7 +282,7 @@ describe('max.compaction.lag.ms', () => {
   beforeEach(() => {
     const compaction = { minDirtyRatio: 1, minLagMs: 0, maxLagMs, deleteRetentionMs: 1000 };
     world.config = { ...compacted, segmentBytes: 1e6, compaction };
-    log.configure(world.config);
+    log.metadata.configure(world.config);
   });
 
   async function overwrite(timestamp = world.clock.wall()): Promise<void> {

@@ -18,7 +18,7 @@ async function tenBatches({ isFlushed } = { isFlushed: true }): Promise<LogWorld
   await world.appendSingly(log, 10, 600);
   if (!isFlushed) return world;
   log.setHighWatermark(log.logEndOffset);
-  await world.run(log.flush());
+  await world.run(log.checkpoints.flush());
   return world;
 }
 
@@ -38,7 +38,7 @@ async function logWithoutSegment(index: number | undefined): Promise<LogWorld> {
   await world.start();
   const log = await world.create();
   await world.appendSingly(log, 6, 600);
-  await world.run(log.flush());
+  await world.run(log.checkpoints.flush());
   const files = await world.files();
   expect(files.length).toBeGreaterThan(4);
   if (index !== undefined) {
@@ -73,14 +73,14 @@ describe('background corruption scan', () => {
     const world = await tenBatches();
     const log = world.log();
     corruptSecondSegment(world);
-    await world.run(log.markDamage(offset(3)));
+    await world.run(log.integrity.markDamage(offset(3)));
     log.append([10, 11].map((baseOffset) => batch({ baseOffset, payload: 600 })));
     await world.settle();
     world.kill();
     flipBit(world.disk, `${folder}/00000000000000000010.log`, 8 * 300);
     await world.start();
     expect(world.directory.recovered).toMatchObject([{ verdict: 'damaged', logEndOffset: 12 }]);
-    expect(world.log().damage).toMatchObject({ at: 3 });
+    expect(world.log().integrity.damage).toMatchObject({ at: 3 });
   });
 
   it('checks the flushed part of the active segment, also as it grows', async () => {
@@ -111,7 +111,7 @@ describe('background corruption scan', () => {
     const scrubbing = scrub(world, 1e9);
     await world.settle(100);
     expect(hanging.hitCount).toBe(1);
-    await world.run(world.log().truncateTo(offset(3), { keepCopy: false }));
+    await world.run(world.log().truncation.truncateTo(offset(3), { keepCopy: false }));
     world.log().append([batch({ baseOffset: 3, payload: 2000 })]);
     await world.settle();
     hanging.remove();
@@ -137,7 +137,7 @@ describe('background corruption scan', () => {
     expect(log.storedEnd).toBe(11);
 
     let isTruncated = false;
-    const truncation = log.truncateTo(offset(10), { keepCopy: false }).then(() => {
+    const truncation = log.truncation.truncateTo(offset(10), { keepCopy: false }).then(() => {
       isTruncated = true;
     });
     await world.settle(5);
@@ -159,7 +159,7 @@ describe('background corruption scan', () => {
     const scrubbing = scrub(world, 1e9);
     await world.settle(100);
     expect(hanging.hitCount).toBe(1);
-    await world.run(world.log().deleteRecords(offset(6)));
+    await world.run(world.log().retention.deleteRecords(offset(6)));
     hanging.remove();
     expect((await world.run(scrubbing))?.damage).toBeUndefined();
   });

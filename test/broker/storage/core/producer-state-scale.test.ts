@@ -37,7 +37,7 @@ describe('ProducerState with many producers', { tags: 'slow' }, () => {
       for (const id of [0, 25_000, 49_999])
         expect(known.check(sent(id))).toMatchObject({
           kind: 'duplicate',
-          batch: { baseOffset: id },
+          baseOffset: id,
         });
     }
   });

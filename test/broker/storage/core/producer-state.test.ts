@@ -17,17 +17,17 @@ describe('ProducerState', () => {
     const state = new ProducerState(settings);
     for (let at = 0; at < 7; at++) state.apply(sent(at * 5, at * 5), 0);
     for (let at = 2; at < 7; at++) {
-      expect(state.check(sent(at * 5, 0))).toMatchObject({ batch: { baseOffset: at * 5 } });
+      expect(state.check(sent(at * 5, 0))).toMatchObject({ baseOffset: at * 5 });
     }
     expect(state.check(sent(0, 0))).toMatchObject({ code: 'DUPLICATE_SEQUENCE' });
-    expect(state.check(sent(35, 0))).toEqual({ kind: 'append' });
+    expect(state.check(sent(35, 0))).toEqual({ kind: 'fresh' });
     expect(state.check(sent(40, 0))).toMatchObject({ code: 'OUT_OF_ORDER_SEQUENCE' });
   });
 
   it('wraps from the maximum sequence to 0', () => {
     const state = new ProducerState(settings);
     state.apply(sent(2 ** 31 - 5, 0), 0);
-    expect(state.check(sent(0, 0))).toEqual({ kind: 'append' });
+    expect(state.check(sent(0, 0))).toEqual({ kind: 'fresh' });
     state.apply(sent(0, 5), 0);
     expect(state.check(sent(2 ** 31 - 5, 0))).toMatchObject({ kind: 'duplicate' });
   });
@@ -36,8 +36,8 @@ describe('ProducerState', () => {
     const state = new ProducerState(settings);
     state.apply({ ...sent(0, 0), producerEpoch: 2 }, 0);
     expect(state.check(sent(5, 0))).toMatchObject({ code: 'PRODUCER_FENCED' });
-    expect(state.check({ ...sent(5, 0), producerEpoch: 3 })).toMatchObject({ kind: 'reject' });
-    expect(state.check({ ...sent(0, 0), producerEpoch: 3 })).toEqual({ kind: 'append' });
+    expect(state.check({ ...sent(5, 0), producerEpoch: 3 })).toMatchObject({ kind: 'rejected' });
+    expect(state.check({ ...sent(0, 0), producerEpoch: 3 })).toEqual({ kind: 'fresh' });
     expect(state.check(sent(5, 0, 9))).toMatchObject({ code: 'UNKNOWN_PRODUCER' });
   });
 
@@ -55,12 +55,12 @@ describe('ProducerState', () => {
     const state = new ProducerState(settings);
     state.apply(sent(0, 0, 1, 10), 0);
     state.apply(sent(0, 5, 2, 2000), 0);
-    expect(state.check(resuming(1))).toEqual({ kind: 'append' });
+    expect(state.check(resuming(1))).toEqual({ kind: 'fresh' });
     const restored = new ProducerState(
       settings,
       decodeProducers(encodeProducers(state.snapshot(10))),
     );
-    expect(restored.check(resuming(1))).toEqual({ kind: 'append' });
+    expect(restored.check(resuming(1))).toEqual({ kind: 'fresh' });
     expect(restored.describe()).toMatchObject([{ producerId: 2 }]);
   });
 
@@ -70,10 +70,10 @@ describe('ProducerState', () => {
       for (const at of [0, 5, 10]) state.apply(sent(at, at), 0);
       state.apply(sent(0, 15, 2, 2000), 0);
       if (hasSnapshot) state.snapshot(20);
-      expect(state.check(sent(0, 20))).toEqual({ kind: 'append' });
+      expect(state.check(sent(0, 20))).toEqual({ kind: 'fresh' });
       state.apply(sent(0, 20), 0);
-      expect(state.check(sent(5, 25))).toEqual({ kind: 'append' });
-      expect(state.check(sent(0, 25))).toMatchObject({ batch: { baseOffset: 20 } });
+      expect(state.check(sent(5, 25))).toEqual({ kind: 'fresh' });
+      expect(state.check(sent(0, 25))).toMatchObject({ baseOffset: 20 });
     }
   });
 
@@ -94,7 +94,7 @@ describe('ProducerState', () => {
     state.apply(sent(0, 5, 2, 1_000_000), 0);
     state.apply(sent(0, 6, 1, 10), 0);
     expect(state.check(sent(0, 7, 1, 10))).toMatchObject({ kind: 'duplicate' });
-    expect(state.check(sent(5, 7, 1, 11))).toEqual({ kind: 'append' });
+    expect(state.check(sent(5, 7, 1, 11))).toEqual({ kind: 'fresh' });
     state.apply(sent(5, 7, 2, 2_000_000), 0);
     expect(state.check(sent(5, 8, 1, 11))).toMatchObject({ code: 'UNKNOWN_PRODUCER' });
   });
@@ -114,6 +114,6 @@ describe('ProducerState', () => {
     for (const known of [state, restored])
       expect(known.check(sent(0, 10, 1, 10))).toMatchObject({ kind: 'duplicate' });
     state.apply(sent(5, 10, 2, 1_001_001), 1_001_001);
-    expect(state.check(sent(0, 15, 1, 10))).toEqual({ kind: 'append' });
+    expect(state.check(sent(0, 15, 1, 10))).toEqual({ kind: 'fresh' });
   });
 });

@@ -60,7 +60,7 @@ describe('TransactionIndex', () => {
 describe('ProducerState with transactions', () => {
   it("continues a producer's sequence across a marker", () => {
     const state = replay(batchesOf('1:k=a 1:commit'));
-    expect(state.check(transactional)).toEqual({ kind: 'append' });
+    expect(state.check(transactional)).toEqual({ kind: 'fresh' });
     expect(state.check({ ...transactional, baseSequence: 0 })).toMatchObject({ kind: 'duplicate' });
   });
 
@@ -75,7 +75,7 @@ describe('ProducerState with transactions', () => {
       code: 'OUT_OF_ORDER_SEQUENCE',
     });
     expect(state.check({ ...transactional, producerEpoch: 1, baseSequence: 0 })).toEqual({
-      kind: 'append',
+      kind: 'fresh',
     });
   });
 

@@ -166,7 +166,8 @@ describe('write-ahead journal with many busy logs', () => {
       logs.flatMap((log) =>
         Array.from({ length: count }, () => log.append([tiny(log.logEndOffset)])),
       );
-    const held = () => logs.reduce((sum, log) => sum + log.unstoredBytes, 0) / tiny().length;
+    const held = () =>
+      logs.reduce((sum, log) => sum + log.capacity.unstoredBytes, 0) / tiny().length;
     for (let round = 0; round < 20; round++) {
       expect(append(20).filter(({ kind }) => kind === 'rejected')).toEqual([]);
       await world.settle(5);
@@ -242,7 +243,7 @@ describe('write-ahead journal on a full or failing disk', () => {
     appendToAll(world, 2, 100);
     await world.settle(1);
     expect(world.log(0).storedEnd).toBe(3);
-    const flushed = world.log(0).flush();
+    const flushed = world.log(0).checkpoints.flush();
     await world.settle(5_000);
     expect(full.hitCount).toBeGreaterThan(1);
     expect(world.fatal).toBeUndefined();
@@ -273,18 +274,18 @@ describe('write-ahead journal on a full or failing disk', () => {
   it('keeps a batch whose segment write fails while it is being journaled', async () => {
     const world = await journaledLogs();
     const log = world.log(0);
-    await world.run(log.flush());
+    await world.run(log.checkpoints.flush());
     const events: unknown[] = [];
-    log.setListener({
+    log.listener = {
       onStored: (end) => events.push(end),
       onFailure: ({ code }) => events.push(code),
-    });
+    };
     const slow = world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.journal$/)), hang);
     const full = world.disk.faults.add(onSegmentWrite, failWith('ENOSPC'));
     appendToAll(world, 2, 100);
     await world.settle(1);
     // Force a segment write while the journal write is in flight.
-    const flushed = log.flush();
+    const flushed = log.checkpoints.flush();
     await world.settle();
     expect(full.hitCount).toBe(1);
     slow.remove();
@@ -308,7 +309,7 @@ describe('write-ahead journal on a full or failing disk', () => {
     expect(world.log(0).storedEnd).toBe(3);
     void world
       .log(0)
-      .flush()
+      .checkpoints.flush()
       .catch(() => undefined);
     await world.settle();
     expect(rollback.hitCount).toBe(1);
@@ -353,7 +354,7 @@ describe('write-ahead journal on a full or failing disk', () => {
   it('does not replay a discarded batch over one that was stored later', async () => {
     const world = await journaledLogs();
     const log = world.log(0);
-    await world.run(log.flush());
+    await world.run(log.checkpoints.flush());
     // Only the padding is lost, so a redo would find the block intact.
     const isJournalWrite = allOf(onOperation('write'), onPath(/\.journal$/));
     const short = world.disk.faults.add(allOf(isJournalWrite, nth(1)), shortTo(8_000));

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { LogFailure, PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
+import type { LogFailure } from '../../../../broker/storage/log/log-truncation.ts';
+import type { PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import { hang, onOperation, slowBy } from '../../../support/runtime/disk-faults.ts';
 import { batch } from '../batches.ts';
@@ -17,7 +18,7 @@ async function logWithFiveRecords(): Promise<Fixture> {
   await world.start();
   const log = await world.create();
   const failures: LogFailure[] = [];
-  log.setListener({ onStored() {}, onFailure: (failure) => failures.push(failure) });
+  log.listener = { onStored() {}, onFailure: (failure) => failures.push(failure) };
   log.append([batch({ baseOffset: 0, count: 5, payload: 500 })]);
   await world.settle();
   expect(log.storedEnd).toBe(5);
@@ -60,13 +61,13 @@ describe('IoWatchdog', () => {
 
   it('fails the node when a checkpoint flush hangs, even if no append waits for it', async () => {
     const world = await createWorld(10_000);
-    world.log().configure({ ...world.config, flush: 'os' });
+    world.log().metadata.configure({ ...world.config, flush: 'os' });
     world.log().append([batch({ baseOffset: 0 })]);
     await world.settle();
     const rule = world.disk.faults.add(onOperation('sync'), hang);
     world
       .log()
-      .flush()
+      .checkpoints.flush()
       .catch(() => undefined);
     await world.settle(25_000);
     expect(world.stalledMs).toBeGreaterThanOrEqual(10_000);

@@ -157,7 +157,10 @@ describe('verifyLogs', () => {
       flipBit(world.disk, file, 8 * (at * payload + 1_000));
       expect((await verify(world)).faults).toHaveLength(faults);
       await world.start();
-      const { logEndOffset, damage } = world.log();
+      const {
+        logEndOffset,
+        integrity: { damage },
+      } = world.log();
       expect({ end: logEndOffset, damagedAt: damage?.at }).toEqual(recovered);
     },
   );

@@ -27,7 +27,8 @@ async function countLoadsOnAppend(world: LogWorld): Promise<number> {
 describe('Checkpointer with 1,000 low-traffic logs', { tags: 'slow' }, () => {
   it('writes journaled batches to their segments without an fsync when traffic pauses briefly', async () => {
     const world = await activeLogs();
-    const unstored = () => keys.some(({ partition }) => world.log(partition).unstoredBytes > 0);
+    const unstored = () =>
+      keys.some(({ partition }) => world.log(partition).capacity.unstoredBytes > 0);
     expect(unstored()).toBe(true);
     const flushes = world.disk.countOf('sync');
     await world.settle(pauseMs);

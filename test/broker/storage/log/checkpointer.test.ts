@@ -64,7 +64,7 @@ describe('Checkpointer', () => {
     const lookups = [
       () => log.findTimestamp(0),
       () => log.bytesBetween(offset(0), offset(3)),
-      () => log.applyRetention(),
+      () => log.retention.apply(),
     ];
     for (const lookup of lookups) {
       const before = world.disk.countOf('list');

@@ -155,7 +155,7 @@ describe('loading an idle log', () => {
 
   it.each<[string, (log: PartitionLog) => unknown]>([
     ['read', (log) => log.read({ from: offset(2), maxBytes: 1, upTo: offset(3) })],
-    ['truncation', (log) => log.truncateTo(offset(3), { keepCopy: false })],
+    ['truncation', (log) => log.truncation.truncateTo(offset(3), { keepCopy: false })],
   ])(
     'fails a %s when the last segment is missing, until a restart recovers the log',
     async (_, use) => {
@@ -172,7 +172,7 @@ describe('loading an idle log', () => {
       await expect(world.run(using)).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
       await world.crash();
       expect(world.directory.recovered).toMatchObject([{ verdict: 'damaged', logEndOffset: 2 }]);
-      await world.run(world.log().resetTo(offset(10)));
+      await world.run(world.log().truncation.resetTo(offset(10)));
     },
   );
 
@@ -196,7 +196,7 @@ describe('loading an idle log', () => {
 
   it('does not reuse a stale index for different batches of the same total size', async () => {
     const world = await unloadedLogs([100_000, 200_000]);
-    await world.run(world.log().truncateTo(offset(0), { keepCopy: false }));
+    await world.run(world.log().truncation.truncateTo(offset(0), { keepCopy: false }));
     await append(world, [200_000, 100_000]);
     await world.settle(unloadMs);
     expect(await world.run(readAt(world, 1))).toBe(2);
@@ -207,7 +207,7 @@ describe('loading an idle log', () => {
     async (after) => {
       const world = await unloadedLogs([100, 100]);
       if (after === 'crash') await world.crash();
-      world.log().configure({ ...defaultLogConfig, segmentMs: 2 });
+      world.log().metadata.configure({ ...defaultLogConfig, segmentMs: 2 });
       await append(world, [100]);
       expect(await world.run(world.files())).toHaveLength(2);
     },
@@ -217,7 +217,7 @@ describe('loading an idle log', () => {
 describe('loading a log on disk errors', () => {
   it('fails only the read that triggered the load, and stores the next append', async () => {
     const world = await failFirstLoad();
-    await expect(world.run(readLast(world))).rejects.toMatchObject({ errno: 'EMFILE' });
+    await expect(world.run(readLast(world))).rejects.toMatchObject({ cause: { errno: 'EMFILE' } });
     world.log().append([batch({ baseOffset: 3 })]);
     await world.settle();
     expect(world.fatal).toBeUndefined();
@@ -226,7 +226,8 @@ describe('loading a log on disk errors', () => {
 
   it('lets a truncation succeed when it is retried', async () => {
     const world = await failFirstLoad();
-    const truncate = () => world.run(world.log().truncateTo(offset(2), { keepCopy: true }));
+    const truncate = () =>
+      world.run(world.log().truncation.truncateTo(offset(2), { keepCopy: true }));
     await expect(truncate()).rejects.toMatchObject({ errno: 'EMFILE' });
     expect(await truncate()).toBe(2);
   });
@@ -254,16 +255,16 @@ describe('loading a log on disk errors', () => {
     const held = world.disk.faults.add(onOperation('remove'), hang);
     world
       .log()
-      .deleteRecords(offset(1))
+      .retention.deleteRecords(offset(1))
       .catch(() => undefined);
     await world.settle();
     world.kill();
     held.remove();
     await world.start();
     world.disk.faults.add(onOperation('sync-directory'), failWith('EIO'));
-    await expect(world.run(readLast(world))).rejects.toMatchObject({ errno: 'EIO' });
+    await expect(world.run(readLast(world))).rejects.toMatchObject({ cause: { errno: 'EIO' } });
     expect(world.fatal).toMatchObject({ operation: 'sync-directory' });
-    await expect(world.run(readLast(world))).rejects.toMatchObject({ errno: 'EIO' });
+    await expect(world.run(readLast(world))).rejects.toMatchObject({ cause: { errno: 'EIO' } });
   });
 });
 
@@ -271,7 +272,7 @@ describe('loading a log whose segment is too short', () => {
   it('fails only that log, and the next startup recovers it', async () => {
     const world = await withShortenedSegment();
     const failures: string[] = [];
-    world.log(0).setListener({ onStored() {}, onFailure: ({ code }) => failures.push(code) });
+    world.log(0).listener = { onStored() {}, onFailure: ({ code }) => failures.push(code) };
     appendToBoth(world);
     await world.settle(60_000);
     expect(failures).toEqual(['CORRUPT_LOG']);

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { LogRead } from '../../../../broker/storage/log/log-reader.ts';
-import type { LogFailure, PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
+import type { LogFailure } from '../../../../broker/storage/log/log-truncation.ts';
+import type { PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { layout } from '../../../../proto/records/batch-layout.ts';
@@ -30,7 +31,7 @@ async function logWithFiveRecords(): Promise<Fixture> {
   await world.start();
   const log = await world.create();
   const failures: LogFailure[] = [];
-  log.setListener({ onStored() {}, onFailure: (failure) => failures.push(failure) });
+  log.listener = { onStored() {}, onFailure: (failure) => failures.push(failure) };
   log.append([batch({ baseOffset: 0, count: 5, payload: 500 })]);
   await world.settle();
   expect(log.storedEnd).toBe(5);
@@ -49,7 +50,7 @@ async function tenBatches(): Promise<LogWorld> {
     await world.settle();
   }
   log.setHighWatermark(offset(10));
-  await world.run(log.flush());
+  await world.run(log.checkpoints.flush());
   return world;
 }
 
@@ -66,7 +67,7 @@ async function threeEpochs() {
   const bytesEach = batches[0]?.length ?? 0;
   log.append(batches);
   await world.settle();
-  await world.run(log.flush());
+  await world.run(log.checkpoints.flush());
   const read = async (from: number) =>
     log.read({ from: offset(from), maxBytes: 1, upTo: offset(30) });
   const flipEpoch = (index: number, bit: number): void =>
@@ -123,7 +124,7 @@ async function deleteDuring(query: (log: PartitionLog) => unknown): Promise<unkn
   await world.settle();
   expect(hanging.hitCount).toBe(1);
   log.setHighWatermark(log.logEndOffset);
-  const deleting = log.deleteRecords(offset(3));
+  const deleting = log.retention.deleteRecords(offset(3));
   await world.settle();
   hanging.remove();
   await world.run(deleting);
@@ -199,7 +200,7 @@ describe('LogReader on corruption', () => {
     await world.start();
     const log = world.log();
     log.append([batch({ baseOffset: 0 })]);
-    await world.run(log.flush());
+    await world.run(log.checkpoints.flush());
     const segmentPath = `/data/logs/${log.key.topicId}-0/00000000000000000000.log`;
     const content = world.disk.file(segmentPath).content();
     writeInt64(content, 5, 0);
@@ -228,7 +229,7 @@ describe('LogReader leader epoch check', () => {
   it('also covers a batch that straddles the log start offset, as does the corruption scan', async () => {
     const { world, log, read, flipEpoch } = await threeEpochs();
     log.setHighWatermark(offset(30));
-    await world.run(log.deleteRecords(offset(15)));
+    await world.run(log.retention.deleteRecords(offset(15)));
     const throttle = new TokenBucket(world.clock, Number.POSITIVE_INFINITY);
     const scrub = async () => (await world.run(world.directory.scrub(log.key, throttle)))?.damage;
     expect(await world.run(read(15))).toMatchObject({ endOffset: 20 });
@@ -241,7 +242,7 @@ describe('LogReader leader epoch check', () => {
   it('accepts batches whose epoch a concurrent truncation has already removed', async () => {
     const { world, log, read } = await threeEpochs();
     world.stores.flushMs = 100;
-    const truncation = log.truncateTo(offset(20), { keepCopy: false });
+    const truncation = log.truncation.truncateTo(offset(20), { keepCopy: false });
     await world.settle(50);
     expect(log.epochs).toHaveLength(2);
     expect(await world.run(read(20))).toMatchObject({ endOffset: 30 });
@@ -299,7 +300,7 @@ describe('LogReader read-ahead', () => {
   it('discards prefetched data after a truncation', async () => {
     const world = await uncachedLog(12);
     for (const from of [0, 2]) (await readAndSettle(world, from)).release();
-    await world.run(world.log().truncateTo(offset(5), { keepCopy: false }));
+    await world.run(world.log().truncation.truncateTo(offset(5), { keepCopy: false }));
     for (let at = 5; at < 8; at++) world.log().append([batchAt(at, 0x77)]);
     await world.settle(100);
     expect(
@@ -401,7 +402,7 @@ describe('LogReader inline reads', () => {
 
   it('forget their position when the log is truncated', async () => {
     const { world, log, read } = await cachedLog(4);
-    await world.run(log.truncateTo(offset(1), { keepCopy: false }));
+    await world.run(log.truncation.truncateTo(offset(1), { keepCopy: false }));
     const replacements = [1, 2].map((baseOffset) => batch({ baseOffset, payload: 100 }));
     log.append(replacements);
     await world.settle();

@@ -89,13 +89,13 @@ const loseSnapshots = () =>
 
 describe('transactions of a log', () => {
   it.each<[string, () => Promise<unknown>]>([
-    ['unloading', () => world.run(world.log().checkpoint('unload'))],
+    ['unloading', () => world.run(world.log().checkpoints.take('unload'))],
     ['a restart', () => world.stop().then(() => world.start())],
     ['a crash', () => world.crash()],
   ])('keeps open and aborted transactions across %s', async (_name, interrupt) => {
     await start();
     await replicate('1:k=a 2:k=b 1:abort 1:k=c');
-    await world.run(world.log().flush());
+    await world.run(world.log().checkpoints.flush());
     await replicate('2:commit 1:abort 3:k=d k=e');
     await interrupt();
     raiseWatermark();
@@ -120,8 +120,8 @@ describe('transactions of a log', () => {
     await start();
     await replicate('1:k=a');
     await append('1:abort');
-    await world.run(world.log().flush());
-    await world.run(world.log().truncateTo(offset(1), { keepCopy: false }));
+    await world.run(world.log().checkpoints.flush());
+    await world.run(world.log().truncation.truncateTo(offset(1), { keepCopy: false }));
     expect(world.log().transactions.open?.get(1)).toMatchObject({ firstOffset: 0 });
     await replicate('1:commit');
     expect(await readCommitted()).toBe('a');
@@ -130,8 +130,8 @@ describe('transactions of a log', () => {
   it('forgets all transactions when the log is reset', async () => {
     await start();
     await replicate('1:k=a 1:abort 2:k=b');
-    await world.run(world.log().flush());
-    await world.run(world.log().resetTo(offset(0)));
+    await world.run(world.log().checkpoints.flush());
+    await world.run(world.log().truncation.resetTo(offset(0)));
     await replicate('1:k=c 1:commit k=d');
     expect(await readCommitted()).toBe('c d');
   });
@@ -149,13 +149,13 @@ describe('transactions of a log', () => {
   it('fails the log if a flipped bit would turn an abort into a commit', async () => {
     await start();
     await replicate('1:k=a 1:abort k=b');
-    const path = `${world.log().folder}/${segmentFileName(offset(1))}`;
+    const path = `${world.log().files.folder}/${segmentFileName(offset(1))}`;
     await loseSnapshots();
     const markerTypeAt = batchHeaderBytes + 8;
     flipBit(world.disk, path, 8 * markerTypeAt);
     await world.start();
     const failures: string[] = [];
-    world.log().setListener({ onStored() {}, onFailure: ({ code }) => failures.push(code) });
+    world.log().listener = { onStored() {}, onFailure: ({ code }) => failures.push(code) };
     expect(await readCommitted()).toBe('');
     await world.settle();
     expect(failures).toEqual(['CORRUPT_LOG']);
@@ -175,14 +175,14 @@ describe('transactions of a log', () => {
   it('stops retention at an open transaction, and forgets the aborts that it deletes', async () => {
     await start({ retentionBytes: 0 });
     await replicate('1:k=a 1:abort 2:k=b k=c k=d');
-    expect(await world.run(world.log().applyRetention())).toBe(2);
+    expect(await world.run(world.log().retention.apply())).toBe(2);
     expect(abortMarkers()).toEqual([]);
   });
 
   it('hides the rest of an aborted transaction whose start was deleted', async () => {
     await start();
     await replicate('1:k=a 1:k=b 1:abort k=c');
-    await world.run(world.log().deleteRecords(offset(1)));
+    await world.run(world.log().retention.deleteRecords(offset(1)));
     await world.crash();
     expect(await readCommitted()).toBe('c');
   });
@@ -258,7 +258,7 @@ describe('compaction of transactions', () => {
 
   it('hides an aborted batch whose read overlaps the compaction that forgets its abort', async () => {
     await replicate('1:k=a 1:abort x=1');
-    await world.run(world.log().flush());
+    await world.run(world.log().checkpoints.flush());
     world.disk.latency = ({ kind }) => (kind === 'read' ? 500 : 0);
     const reading = world
       .log()

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { LogFailure, PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
+import type { LogFailure } from '../../../../broker/storage/log/log-truncation.ts';
+import type { PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
@@ -29,7 +30,7 @@ async function logWithFiveRecords(): Promise<Fixture> {
   await world.start();
   const log = await world.create();
   const failures: LogFailure[] = [];
-  log.setListener({ onStored() {}, onFailure: (failure) => failures.push(failure) });
+  log.listener = { onStored() {}, onFailure: (failure) => failures.push(failure) };
   log.append([batch({ baseOffset: 0, count: 5, payload: 500 })]);
   await world.settle();
   expect(log.storedEnd).toBe(5);
@@ -150,9 +151,12 @@ describe('LogWriter on disk errors', () => {
   });
 
   for (const [name, operation] of [
-    ['deleteRecords', (world: LogWorld) => world.log().deleteRecords(offset(2))],
-    ['truncateTo', (world: LogWorld) => world.log().truncateTo(offset(3), { keepCopy: false })],
-    ['a checkpoint', (world: LogWorld) => world.log().flush()],
+    ['deleteRecords', (world: LogWorld) => world.log().retention.deleteRecords(offset(2))],
+    [
+      'truncateTo',
+      (world: LogWorld) => world.log().truncation.truncateTo(offset(3), { keepCopy: false }),
+    ],
+    ['a checkpoint', (world: LogWorld) => world.log().checkpoints.flush()],
   ] as const) {
     it(`treats a failed fdatasync during ${name} as fatal and never retries it`, async () => {
       const world = new LogWorld();
@@ -191,7 +195,7 @@ describe('LogWriter on disk errors', () => {
     await world.run(file.close());
     await world.start();
     const failures: string[] = [];
-    world.log(0).setListener({ onStored() {}, onFailure: ({ code }) => failures.push(code) });
+    world.log(0).listener = { onStored() {}, onFailure: ({ code }) => failures.push(code) };
     expect(world.log(0).append([batch({ baseOffset: 1, payload: 100 })]).kind).toBe('accepted');
     await world.settle(1_000);
     expect(failures).toEqual(['CORRUPT_LOG']);
@@ -210,9 +214,11 @@ describe('writes of log metadata', () => {
   it('cause a fatal storage error when they fail', async () => {
     const { world, log } = await logWithFiveRecords();
     world.stores.faults.add(onOperation('commit'), { kind: 'fail', errno: 'EIO' });
-    await expect(world.run(log.deleteRecords(offset(0)))).resolves.toBe(0);
+    await expect(world.run(log.retention.deleteRecords(offset(0)))).resolves.toBe(0);
     log.setHighWatermark(offset(5));
-    await expect(world.run(log.deleteRecords(offset(2)))).rejects.toBeInstanceOf(HighwaterError);
+    await expect(world.run(log.retention.deleteRecords(offset(2)))).rejects.toBeInstanceOf(
+      HighwaterError,
+    );
     expect(world.fatal).toBeDefined();
   });
 });
@@ -238,9 +244,9 @@ describe('LogWriter after a fatal write error', () => {
     await world.start();
     const log = await world.create();
     await world.appendSingly(log, 2, 100);
-    log.configure({ ...world.config, flush: 'ack' });
+    log.metadata.configure({ ...world.config, flush: 'ack' });
     await failAppend(world);
-    await world.run(log.setVerifiedEpoch(leaderEpoch(0)));
+    await world.run(log.metadata.setVerifiedEpoch(leaderEpoch(0), log.storedEnd));
     world.powerLoss(new SeededRandom(1), 'drop');
     await world.start();
     expect(world.log().logEndOffset).toBe(0);

@@ -79,13 +79,13 @@ describe('PartitionLog.applyRetention', () => {
     }
     await world.settle();
     expect(await world.run(log.findTimestamp(now - 14_500))).toMatchObject({ baseOffset: 6 });
-    if (world.directory.mayExpire(keyOf(0))) await world.run(world.log().applyRetention());
+    if (world.directory.mayExpire(keyOf(0))) await world.run(world.log().retention.apply());
     expect(log.logStartOffset).toBe(0);
     log.setHighWatermark(offset(20));
-    if (world.directory.mayExpire(keyOf(0))) await world.run(world.log().applyRetention());
+    if (world.directory.mayExpire(keyOf(0))) await world.run(world.log().retention.apply());
     expect(log.logStartOffset).toBe(10);
     await world.settle(60_000);
-    if (world.directory.mayExpire(keyOf(0))) await world.run(world.log().applyRetention());
+    if (world.directory.mayExpire(keyOf(0))) await world.run(world.log().retention.apply());
     expect(log.logStartOffset).toBe(20);
     log.append([batch({ baseOffset: 20 })]);
     await world.stop();
@@ -99,16 +99,16 @@ describe('PartitionLog.applyRetention', () => {
     await world.appendSingly(log, 5, 200);
     log.setHighWatermark(offset(5));
     await world.settle(5_000);
-    const full = log.bytes;
-    log.configure({ ...world.config, retentionMs: -1, retentionBytes: 600 });
+    const full = log.files.bytes;
+    log.metadata.configure({ ...world.config, retentionMs: -1, retentionBytes: 600 });
     expect(world.directory.mayExpire(log.key)).toBe(true);
-    expect(await world.run(log.applyRetention())).toBe(2);
+    expect(await world.run(log.retention.apply())).toBe(2);
     await world.settle(5_000);
-    expect(log.bytes).toBe((full * 3) / 5);
-    log.configure({ ...world.config, retentionMs: 0 });
-    expect(await world.run(log.applyRetention())).toBe(5);
+    expect(log.files.bytes).toBe((full * 3) / 5);
+    log.metadata.configure({ ...world.config, retentionMs: 0 });
+    expect(await world.run(log.retention.apply())).toBe(5);
     await world.settle(5_000);
-    expect(log.bytes).toBe(0);
+    expect(log.files.bytes).toBe(0);
     expect(world.directory.mayExpire(log.key)).toBe(false);
   });
 
@@ -121,25 +121,25 @@ describe('PartitionLog.applyRetention', () => {
     log.setHighWatermark(offset(3));
     await world.settle(5_000);
     expect(world.directory.mayExpire(log.key)).toBe(true);
-    expect(await world.run(log.applyRetention())).toBe(3);
+    expect(await world.run(log.retention.apply())).toBe(3);
   });
 
   it('uses the file modification time for records without timestamps', async () => {
     const world = await smallSegments();
     world.config = { ...world.config, retentionMs: 60_000 };
     const log = world.log();
-    log.configure(world.config);
+    log.metadata.configure(world.config);
     for (let at = 0; at < 3; at++) {
       const timestamp = at < 2 ? -1 : world.clock.wall();
       log.append([batch({ baseOffset: at, payload: 200, timestamp })]);
       await world.settle(20_000);
     }
     log.setHighWatermark(offset(3));
-    expect(await world.run(log.applyRetention())).toBe(0);
+    expect(await world.run(log.retention.apply())).toBe(0);
     await world.settle(10_000);
-    expect(await world.run(log.applyRetention())).toBe(1);
+    expect(await world.run(log.retention.apply())).toBe(1);
     await world.settle(20_000);
-    expect(await world.run(log.applyRetention())).toBe(2);
+    expect(await world.run(log.retention.apply())).toBe(2);
   });
 
   it.each([
@@ -175,7 +175,7 @@ describe('PartitionLog.applyRetention', () => {
         if (at === 0) world.clock.jumpWall(-aheadMs);
       }
       world.log().setHighWatermark(offset(60));
-      expect(await world.run(world.log().applyRetention())).toBe(40);
+      expect(await world.run(world.log().retention.apply())).toBe(40);
     },
   );
 });
@@ -185,10 +185,10 @@ describe('PartitionLog.deleteRecords', () => {
     const world = await smallSegments();
     const log = world.log();
     log.append([batch({ baseOffset: 0, payload: 100 })]);
-    await world.run(log.flush());
+    await world.run(log.checkpoints.flush());
     log.setHighWatermark(offset(1));
     world.stores.flushMs = 5;
-    const deleting = log.deleteRecords(offset(1));
+    const deleting = log.retention.deleteRecords(offset(1));
     // The checkpoint is done, and only the deletion's own commit is pending.
     await world.settle(7);
     log.append([batch({ baseOffset: 1, payload: 250 })]);
@@ -197,7 +197,7 @@ describe('PartitionLog.deleteRecords', () => {
     expect(log.storedEnd).toBe(2);
     await world.crash();
     expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 2 }]);
-    expect(world.log().damage).toBeUndefined();
+    expect(world.log().integrity.damage).toBeUndefined();
   });
 
   it('leaves a recoverable log when it rolls twice during the deletion', async () => {
@@ -206,7 +206,7 @@ describe('PartitionLog.deleteRecords', () => {
     await world.appendSingly(log, 1, 200);
     log.setHighWatermark(offset(1));
     const slow = world.stores.faults.add(onOperation('commit'), hang);
-    const deleting = log.deleteRecords(offset(1));
+    const deleting = log.retention.deleteRecords(offset(1));
     await world.settle();
     log.append([1, 2].map((baseOffset) => batch({ baseOffset, payload: 200 })));
     await world.settle();
@@ -222,8 +222,8 @@ describe('PartitionLog.deleteRecords', () => {
     const log = world.log();
     await world.appendSingly(log, 3, 200);
     log.setHighWatermark(offset(3));
-    expect(await world.run(log.deleteRecords(offset(3)))).toBe(3);
-    expect([log.bytes, await world.files()]).toEqual([0, []]);
+    expect(await world.run(log.retention.deleteRecords(offset(3)))).toBe(3);
+    expect([log.files.bytes, await world.files()]).toEqual([0, []]);
     log.append([batch({ baseOffset: 3 })]);
     await world.settle();
     await world.crash();
@@ -240,10 +240,10 @@ describe('PartitionLog.deleteRecords', () => {
     await world.appendSingly(other, 1, 200);
     expect(world.fatal).toBeDefined();
     broken.remove();
-    await world.run(log.deleteRecords(offset(2)).catch(() => undefined));
+    await world.run(log.retention.deleteRecords(offset(2)).catch(() => undefined));
     await world.crash();
     expect(world.log().logEndOffset).toBe(3);
-    expect(world.log().damage).toBeUndefined();
+    expect(world.log().integrity.damage).toBeUndefined();
   });
 
   it.each([3, 6])(
@@ -251,9 +251,11 @@ describe('PartitionLog.deleteRecords', () => {
     async (to) => {
       const world = await eightSegments();
       const fault = world.disk.faults.add(onOperation('remove'), failWith('ENOSPC'));
-      await expect(world.run(world.log().deleteRecords(offset(3)))).rejects.toThrow('ENOSPC');
+      await expect(world.run(world.log().retention.deleteRecords(offset(3)))).rejects.toThrow(
+        'ENOSPC',
+      );
       fault.remove();
-      await world.run(world.log().deleteRecords(offset(to)));
+      await world.run(world.log().retention.deleteRecords(offset(to)));
       expect(await world.run(world.files())).toHaveLength(8 - to);
       expect(world.fatal).toBeUndefined();
     },
@@ -262,7 +264,7 @@ describe('PartitionLog.deleteRecords', () => {
   it('treats a failed directory sync as fatal', async () => {
     const world = await eightSegments();
     world.disk.faults.add(onOperation('sync-directory'), failWith('EIO'));
-    await expect(world.run(world.log().deleteRecords(offset(3)))).rejects.toThrow('EIO');
+    await expect(world.run(world.log().retention.deleteRecords(offset(3)))).rejects.toThrow('EIO');
     expect(world.fatal).toBeDefined();
   });
 
@@ -270,12 +272,12 @@ describe('PartitionLog.deleteRecords', () => {
     const world = await eightSegments();
     const log = world.log();
     const fault = world.disk.faults.add(onOperation('remove'), failWith('ENOSPC'));
-    await expect(world.run(log.deleteRecords(offset(6)))).rejects.toThrow('ENOSPC');
+    await expect(world.run(log.retention.deleteRecords(offset(6)))).rejects.toThrow('ENOSPC');
     fault.remove();
-    await world.run(log.resetTo(offset(0)));
+    await world.run(log.truncation.resetTo(offset(0)));
     await world.appendSingly(log, 8, 200);
     log.setHighWatermark(offset(8));
-    await world.run(log.deleteRecords(offset(1)));
+    await world.run(log.retention.deleteRecords(offset(1)));
     expect(await world.run(world.files())).toHaveLength(7);
   });
 });
@@ -284,9 +286,9 @@ describe('deleting data while journaled batches wait for disk space', () => {
   it('deletes the written records and fails with a retriable DISK_FULL for the rest', async () => {
     const world = await logsOnFullDisk();
     const files = await world.run(world.files());
-    expect(await world.run(world.log().deleteRecords(offset(6)))).toBe(6);
+    expect(await world.run(world.log().retention.deleteRecords(offset(6)))).toBe(6);
     expect((await world.run(world.files())).length).toBeLessThan(files.length);
-    const all = world.run(world.log().deleteRecords(offset(9)));
+    const all = world.run(world.log().retention.deleteRecords(offset(9)));
     await expect(all).rejects.toMatchObject({ code: 'DISK_FULL', retriable: true });
     expect(world.log().logStartOffset).toBe(8);
     expect(world.fatal).toBeUndefined();
@@ -294,7 +296,7 @@ describe('deleting data while journaled batches wait for disk space', () => {
 
   it('fails only the concurrent deletions that include records not yet written to a segment', async () => {
     const world = await logsOnFullDisk();
-    const deletions = [6, 10, 9, 7].map((to) => world.log().deleteRecords(offset(to)));
+    const deletions = [6, 10, 9, 7].map((to) => world.log().retention.deleteRecords(offset(to)));
     expect(await world.run(Promise.allSettled(deletions))).toMatchObject([
       { value: 6 },
       { reason: { code: 'OFFSET_OUT_OF_RANGE' } },
@@ -306,7 +308,7 @@ describe('deleting data while journaled batches wait for disk space', () => {
   it('does not fail a no-op deletion along with the one it was coalesced with', async () => {
     const world = await logsOnFullDisk();
     world.disk.faults.add(onOperation('remove'), failWith('EIO'));
-    const deletions = [6, 0].map((to) => world.log().deleteRecords(offset(to)));
+    const deletions = [6, 0].map((to) => world.log().retention.deleteRecords(offset(to)));
     expect(await world.run(Promise.allSettled(deletions))).toMatchObject([
       { status: 'rejected' },
       { value: 6 },
@@ -316,7 +318,7 @@ describe('deleting data while journaled batches wait for disk space', () => {
   it('leaves the log undamaged after a crash when space frees up during the deletion', async () => {
     const world = await logsOnFullDisk();
     world.disk.faults.add(allOf(onOperation('sync'), onPath(/-0\/.*\.log$/)), slowBy(600));
-    const deleting = world.log().deleteRecords(offset(9));
+    const deleting = world.log().retention.deleteRecords(offset(9));
     await world.settle();
     world.disk.faults.clear();
     expect(await world.run(deleting)).toBe(9);
@@ -329,8 +331,10 @@ describe('deleting data while journaled batches wait for disk space', () => {
     world.disk.faults.add(onSegmentWrite, failWith('ENOSPC'));
     appendToAll(world, 8, 10);
     await world.settle(2);
-    expect(await world.run(world.log(0).truncateTo(offset(7), { keepCopy: false }))).toBe(7);
-    await world.run(world.log(1).resetTo(offset(20)));
+    expect(
+      await world.run(world.log(0).truncation.truncateTo(offset(7), { keepCopy: false })),
+    ).toBe(7);
+    await world.run(world.log(1).truncation.resetTo(offset(20)));
     expect(world.fatal).toBeUndefined();
     world.powerLoss(new SeededRandom(1), 'drop');
     world.disk.faults.clear();
@@ -340,7 +344,7 @@ describe('deleting data while journaled batches wait for disk space', () => {
 
   it('deletes a whole log without a fatal error', async () => {
     const world = await logsOnFullDisk();
-    const flushing = world.log().flush();
+    const flushing = world.log().checkpoints.flush();
     await world.settle(2_000);
     await world.run(world.directory.delete([keyOf(0)]));
     await world.run(flushing);
@@ -349,7 +353,10 @@ describe('deleting data while journaled batches wait for disk space', () => {
 
   it.each([
     ['deleted', (world: LogWorld) => world.directory.delete([keyOf(18), keyOf(19)])],
-    ['truncated', (world: LogWorld) => world.log(18).truncateTo(offset(2), { keepCopy: false })],
+    [
+      'truncated',
+      (world: LogWorld) => world.log(18).truncation.truncateTo(offset(2), { keepCopy: false }),
+    ],
   ] as const)(
     'shuts down after the log whose unwritten batches filled the journal is %s',
     async (_, drop) => {

@@ -55,12 +55,16 @@ describe('a long-lived PartitionLog', () => {
       const { buffers } = await world.run(Promise.resolve(log.read(request)));
       expect(Buffer.concat(buffers)).toEqual(sent(0));
       expect(await world.run(log.findTimestamp(103))).toMatchObject({ baseOffset: edge + 3 });
-      await world.run(log.truncateTo(offset(edge + 5), { keepCopy: false }));
+      await world.run(log.truncation.truncateTo(offset(edge + 5), { keepCopy: false }));
       log.setHighWatermark(log.logEndOffset);
-      await world.run(log.deleteRecords(offset(edge + 2)));
+      await world.run(log.retention.deleteRecords(offset(edge + 2)));
       await world.crash();
-      const { logStartOffset, logEndOffset, latestEpoch } = world.log();
-      expect([logStartOffset, logEndOffset, latestEpoch]).toEqual([edge + 2, edge + 5, epoch]);
+      const { logStartOffset, logEndOffset, epochs } = world.log();
+      expect([logStartOffset, logEndOffset, epochs.at(-1)?.epoch]).toEqual([
+        edge + 2,
+        edge + 5,
+        epoch,
+      ]);
       expect(world.directory.damagedLogs()).toEqual([]);
     },
   );

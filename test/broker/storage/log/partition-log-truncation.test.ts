@@ -52,7 +52,7 @@ async function logWithMissingSegment(base: number, limits: LogWorld['limits']) {
   await world.appendSingly(log, 5, payload);
   const gone = path.replace('0.log', `${base}.log`);
   await world.run(world.disk.mount(world.clock).remove(gone));
-  await world.run(log.markDamage(offset(base)));
+  await world.run(log.integrity.markDamage(offset(base)));
   return { world, log, gone };
 }
 
@@ -66,7 +66,7 @@ async function createWorld(segmentBytes: number): Promise<LogWorld> {
 }
 
 function sequenceVerdict(log: PartitionLog, baseSequence: number): string | undefined {
-  return log.checkSequence({
+  return log.producers.check({
     ...producer,
     baseSequence,
     lastOffsetDelta: 0,
@@ -80,16 +80,16 @@ describe('PartitionLog.truncateTo', () => {
     const { world, log } = await createLog();
     for (let at = 0; at < 10; at += 2) log.append([batch({ baseOffset: at, count: 2, epoch: at })]);
     await world.settle();
-    expect(await world.run(log.truncateTo(offset(5), { keepCopy: false }))).toBe(4);
+    expect(await world.run(log.truncation.truncateTo(offset(5), { keepCopy: false }))).toBe(4);
     expect(log.logEndOffset).toBe(4);
     expect(log.storedEnd).toBe(4);
-    expect(log.latestEpoch).toBe(2);
+    expect(log.epochs.at(-1)?.epoch).toBe(2);
     expect(log.epochs.map(({ epoch }) => epoch)).toEqual([0, 2]);
     log.append([batch({ baseOffset: 4, epoch: 9 })]);
     await world.stop();
     await world.start();
     expect(world.log().logEndOffset).toBe(5);
-    expect(world.log().latestEpoch).toBe(9);
+    expect(world.log().epochs.at(-1)?.epoch).toBe(9);
   });
 
   it('is finished by recovery even if other metadata was saved in the meantime', async () => {
@@ -97,16 +97,16 @@ describe('PartitionLog.truncateTo', () => {
     await world.appendSingly(world.log(), 6, 200);
     const isRemoval = onOperation('remove');
     const hanging = world.disk.faults.add(isRemoval, hang);
-    const truncation = world.log().truncateTo(offset(1), { keepCopy: false });
+    const truncation = world.log().truncation.truncateTo(offset(1), { keepCopy: false });
     truncation.catch(() => undefined);
     await world.settle();
     expect(hanging.hitCount).toBe(1);
-    await world.run(world.log().setVerifiedEpoch(leaderEpoch(3)));
+    await world.run(world.log().metadata.setVerifiedEpoch(leaderEpoch(3), world.log().storedEnd));
     world.kill();
     hanging.remove();
     await world.start();
     expect(world.log().logEndOffset).toBe(1);
-    expect(world.log().verifiedEpoch).toBe(3);
+    expect(world.log().metadata.verifiedEpoch).toBe(3);
   });
 
   it('keeps a segment below the log start offset until a snapshot covers its producers', async () => {
@@ -119,8 +119,8 @@ describe('PartitionLog.truncateTo', () => {
     ]);
     await world.settle();
     log.setHighWatermark(offset(1));
-    expect(await world.run(log.deleteRecords(offset(1)))).toBe(1);
-    expect(await world.run(log.truncateTo(offset(1), { keepCopy: false }))).toBe(1);
+    expect(await world.run(log.retention.deleteRecords(offset(1)))).toBe(1);
+    expect(await world.run(log.truncation.truncateTo(offset(1), { keepCopy: false }))).toBe(1);
     log.append([batch({ baseOffset: 1, payload: 250 })]);
     await world.settle();
     expect(await world.files()).toHaveLength(2);
@@ -134,12 +134,12 @@ describe('PartitionLog.truncateTo', () => {
     log.append([batch({ baseOffset: 0, payload: 100 }), batch({ baseOffset: 1, payload: 20 })]);
     await world.settle();
     log.setHighWatermark(offset(1));
-    await world.run(log.deleteRecords(offset(1)));
-    await world.run(log.truncateTo(offset(1), { keepCopy: false }));
+    await world.run(log.retention.deleteRecords(offset(1)));
+    await world.run(log.truncation.truncateTo(offset(1), { keepCopy: false }));
     for (let at = 1; at < 3; at++) {
       log.append([batch({ baseOffset: at, payload: 250 })]);
       await world.settle();
-      if (at === 1) await world.run(log.flush());
+      if (at === 1) await world.run(log.checkpoints.flush());
     }
     await world.crash();
     const recovered = world.log();
@@ -147,8 +147,8 @@ describe('PartitionLog.truncateTo', () => {
     await world.settle();
     // A snapshot now covers the first segment, which lies entirely below the log start offset.
     recovered.setHighWatermark(offset(3));
-    await world.run(recovered.truncateTo(offset(3), { keepCopy: false }));
-    await world.run(recovered.flush());
+    await world.run(recovered.truncation.truncateTo(offset(3), { keepCopy: false }));
+    await world.run(recovered.checkpoints.flush());
     expect(world.fatal).toBeUndefined();
     expect(recovered.storedEnd).toBe(3);
   });
@@ -168,7 +168,7 @@ describe('PartitionLog.truncateTo on disk errors', () => {
       failWith('ENOSPC'),
     );
     log.append([batch({ baseOffset: 4, payload: 100 })]);
-    await world.run(log.truncateTo(offset(2), { keepCopy: false }));
+    await world.run(log.truncation.truncateTo(offset(2), { keepCopy: false }));
     full.remove();
     await world.settle(5_000);
     expect(world.fatal).toBeUndefined();
@@ -181,13 +181,13 @@ describe('PartitionLog.truncateTo on disk errors', () => {
     await world.start();
     const log = await world.create();
     await world.appendSingly(log, 2, 100);
-    await world.run(log.flush());
+    await world.run(log.checkpoints.flush());
     const { faults } = world.disk;
     faults.add(allOf(onOperation('write'), nth(1)), failWith('ENOSPC'));
     faults.add(allOf(onOperation('make-directory'), nth(1)), failWith('ENOSPC'));
     log.append([batch({ baseOffset: 2 })]);
     const truncation = world.run(
-      log
+      log.truncation
         .truncateTo(offset(1), { keepCopy: true })
         .catch(() => log.append([batch({ baseOffset: 2 })])),
     );
@@ -206,9 +206,9 @@ describe('PartitionLog.truncateTo on disk errors', () => {
       await world.start();
       const log = await world.create();
       await world.appendSingly(log, 3, 100);
-      await world.run(log.flush());
+      await world.run(log.checkpoints.flush());
       world.disk.faults.add(allOf(onOperation(operation), nth(1)), failWith('ENOSPC'));
-      const truncation = log.truncateTo(offset(1), { keepCopy: false });
+      const truncation = log.truncation.truncateTo(offset(1), { keepCopy: false });
       await expect(world.run(truncation)).rejects.toMatchObject({ errno: 'ENOSPC' });
       const result = log.append([batch({ baseOffset: 3 })]);
       expect(result).toEqual({ kind: 'rejected', code: 'STORAGE_ERROR' });
@@ -227,9 +227,11 @@ describe('PartitionLog.truncateTo on disk errors', () => {
     const log = world.log();
     const oldest = allOf(onOperation('open'), onPath(/0\.log$/), nth(1));
     const fault = world.disk.faults.add(oldest, failWith('ENOSPC'));
-    await world.run(log.truncateTo(offset(2), { keepCopy: false }).catch(() => undefined));
+    await world.run(
+      log.truncation.truncateTo(offset(2), { keepCopy: false }).catch(() => undefined),
+    );
     expect(fault.hitCount).toBe(1);
-    log.checkAppend(0); // Triggers another producer replay.
+    log.capacity.checkAppend(0); // Triggers another producer replay.
     await world.settle();
     expect(log.append([batch({ baseOffset: log.logEndOffset })]).kind).toBe('accepted');
     await world.settle();
@@ -247,7 +249,7 @@ describe('PartitionLog.truncateTo with keepCopy', () => {
     const world = new LogWorld();
     await world.start();
     await world.appendSingly(await world.create(), 2, 100);
-    await world.run(world.log().truncateTo(offset(1), { keepCopy: true }));
+    await world.run(world.log().truncation.truncateTo(offset(1), { keepCopy: true }));
     world.powerLoss(new SeededRandom(1), 'drop');
     await world.start();
     expect(await world.run(world.disk.mount(world.clock).list('/data/kept'))).toHaveLength(1);
@@ -261,9 +263,9 @@ describe('PartitionLog.truncateTo with keepCopy', () => {
       allOf(onOperation('sync-directory'), onPath(/^\/data$/), nth(1)),
       slowBy(500),
     );
-    void world.log(0).truncateTo(offset(1), { keepCopy: true });
+    void world.log(0).truncation.truncateTo(offset(1), { keepCopy: true });
     await world.settle();
-    await world.run(world.log(1).truncateTo(offset(1), { keepCopy: true }));
+    await world.run(world.log(1).truncation.truncateTo(offset(1), { keepCopy: true }));
     world.powerLoss(new SeededRandom(1), 'drop');
     await world.start();
     expect(await world.run(world.disk.mount(world.clock).list('/data/kept'))).toHaveLength(1);
@@ -273,30 +275,30 @@ describe('PartitionLog.truncateTo with keepCopy', () => {
 describe('truncating a log with shortened or missing segments', () => {
   it('succeeds within the remaining data and accepts new appends', async () => {
     const { world, log } = await shortLog();
-    expect(await world.run(log.truncateTo(offset(2), { keepCopy: false }))).toBe(2);
+    expect(await world.run(log.truncation.truncateTo(offset(2), { keepCopy: false }))).toBe(2);
     log.append([batch({ baseOffset: 2, payload })]);
     await world.settle();
     await world.crash();
-    expect([world.log().logEndOffset, world.log().damage]).toEqual([3, undefined]);
+    expect([world.log().logEndOffset, world.log().integrity.damage]).toEqual([3, undefined]);
     expect(world.disk.file(path).size).toBe(3 * batchBytes);
   });
 
   it('fails with CORRUPT_LOG when the offset is past the end of a shortened segment', async () => {
     const { world, log } = await shortLog();
-    const truncation = world.run(log.truncateTo(offset(4), { keepCopy: false }));
+    const truncation = world.run(log.truncation.truncateTo(offset(4), { keepCopy: false }));
     await expect(truncation).rejects.toMatchObject({ code: 'CORRUPT_LOG' });
     expect(log.logEndOffset).toBe(5);
   });
 
   it('ends at the last valid batch if the log is marked as damaged', async () => {
     const { world, log } = await shortLog();
-    await world.run(log.markDamage(offset(4)));
-    expect(await world.run(log.truncateTo(offset(4), { keepCopy: false }))).toBe(3);
+    await world.run(log.integrity.markDamage(offset(4)));
+    expect(await world.run(log.truncation.truncateTo(offset(4), { keepCopy: false }))).toBe(3);
   });
 
   it('can reset the log', async () => {
     const { world, log } = await shortLog();
-    await world.run(log.resetTo(offset(9)));
+    await world.run(log.truncation.resetTo(offset(9)));
     log.append([batch({ baseOffset: 9 })]);
     await world.settle();
     expect([log.logStartOffset, log.storedEnd]).toEqual([9, 10]);
@@ -306,12 +308,17 @@ describe('truncating a log with shortened or missing segments', () => {
     const progress = { isOver: false };
     for (let steps = 0; !progress.isOver; steps++) {
       const { world, log } = await shortLog();
-      void log.truncateTo(offset(2), { keepCopy: false }).then(() => (progress.isOver = true));
+      void log.truncation
+        .truncateTo(offset(2), { keepCopy: false })
+        .then(() => (progress.isOver = true));
       const last = world.time.executedCount + steps;
       await world.time.runUntil(() => world.time.executedCount >= last, 1_000);
       world.powerLoss(new SeededRandom(steps));
       await world.start();
-      const { logEndOffset, damage } = world.log();
+      const {
+        logEndOffset,
+        integrity: { damage },
+      } = world.log();
       // If nothing was committed, the log is not loaded yet, and the next load detects the damage.
       const allowed = progress.isOver ? ['2 whole'] : ['2 whole', '3 damaged', '5 whole'];
       expect(allowed).toContain(`${logEndOffset} ${damage === undefined ? 'whole' : 'damaged'}`);
@@ -325,7 +332,9 @@ describe('truncating a log with shortened or missing segments', () => {
   ])('writes to a new file, not a stale handle, when replacing %s', async (_, base, limits) => {
     const { world, log, gone } = await logWithMissingSegment(base, limits);
     await world.run<unknown>(
-      base === 0 ? log.resetTo(offset(0)) : log.truncateTo(offset(base), { keepCopy: false }),
+      base === 0
+        ? log.truncation.resetTo(offset(0))
+        : log.truncation.truncateTo(offset(base), { keepCopy: false }),
     );
     log.append([batch({ baseOffset: base, payload })]);
     await world.settle();
@@ -339,12 +348,12 @@ describe('PartitionLog.resetTo', () => {
     const world = await createWorld(10_000);
     const log = world.log();
     log.append([batch({ baseOffset: 0, ...producer, baseSequence: 0 })]);
-    await world.run(log.flush());
-    await world.run(log.resetTo(offset(100)));
+    await world.run(log.checkpoints.flush());
+    await world.run(log.truncation.resetTo(offset(100)));
     // The old batch may never have been in the new log's history, so a retry is not a duplicate.
-    expect(sequenceVerdict(log, 0)).toBe('append');
+    expect(sequenceVerdict(log, 0)).toBe('fresh');
     await world.crash();
-    expect(sequenceVerdict(world.log(), 0)).toBe('append');
+    expect(sequenceVerdict(world.log(), 0)).toBe('fresh');
   });
 
   it('is atomic across a power loss at any step', async () => {
@@ -356,14 +365,14 @@ describe('PartitionLog.resetTo', () => {
       await world.start();
       world.disk.latency = () => 1;
       world.stores.flushMs = 1;
-      const reset = world.log().resetTo(offset(100));
+      const reset = world.log().truncation.resetTo(offset(100));
       reset.catch(() => undefined);
       await runEvents(world, events);
       world.powerLoss(new SeededRandom(1), 'drop');
       await world.start();
       isNew = world.log().logEndOffset === 100;
       expect(world.log().logEndOffset).toBe(isNew ? 100 : 1);
-      expect(sequenceVerdict(world.log(), 0)).toBe(isNew ? 'append' : 'duplicate');
+      expect(sequenceVerdict(world.log(), 0)).toBe(isNew ? 'fresh' : 'duplicate');
       expect(events).toBeLessThan(100);
     }
   });

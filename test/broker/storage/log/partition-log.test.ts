@@ -55,7 +55,7 @@ describe('PartitionLog.append', () => {
     const { world, log } = await createLog();
     log.append([batch({ baseOffset: 0, epoch: 4 })]);
     await world.settle();
-    await world.run(log.beginEpoch(leaderEpoch(5)));
+    await world.run(log.metadata.beginEpoch(leaderEpoch(5), log.logEndOffset));
     log.append([batch({ baseOffset: 1, epoch: 4 }), batch({ baseOffset: 2, epoch: 6 })]);
     await world.settle();
     const epochs = [
@@ -135,7 +135,7 @@ describe('PartitionLog.bytesBetween', () => {
     const counts = Promise.all(logs.map((log) => log.bytesBetween(offset(0), offset(2))));
     await world.settle(50);
     expect(reads.hitCount).toBe(maxConcurrentByteCounts);
-    expect(await world.run(counts)).toEqual(logs.map(({ bytes }) => bytes));
+    expect(await world.run(counts)).toEqual(logs.map(({ files }) => files.bytes));
   });
 });
 
@@ -150,9 +150,9 @@ describe('PartitionLog.checkSequence', () => {
     await world.settle();
     await world.crash();
     const retry = { ...sent, baseSequence: 2, lastOffsetDelta: 1, baseOffset: 0, maxTimestamp: 1 };
-    expect(world.log().checkSequence(retry)).toMatchObject({
+    expect(world.log().producers.check(retry)).toMatchObject({
       kind: 'duplicate',
-      batch: { baseOffset: 2 },
+      baseOffset: 2,
     });
   });
 
@@ -163,10 +163,10 @@ describe('PartitionLog.checkSequence', () => {
     const retry = { ...sent, lastOffsetDelta: 0, baseOffset: 0, maxTimestamp: 1 };
     log.append([batch({ baseOffset: 0, ...sent, timestamp: 1 })]);
     log.append([batch({ baseOffset: 1, timestamp: today })]);
-    expect(log.checkSequence(retry)).toMatchObject({ kind: 'duplicate' });
+    expect(log.producers.check(retry)).toMatchObject({ kind: 'duplicate' });
     await world.settle();
     await world.crash();
-    expect(world.log().checkSequence(retry)).toMatchObject({ kind: 'duplicate' });
+    expect(world.log().producers.check(retry)).toMatchObject({ kind: 'duplicate' });
   });
 
   it('remembers a batch appended between a truncation and a queued rebuild of producer state', async () => {
@@ -181,13 +181,13 @@ describe('PartitionLog.checkSequence', () => {
     world.disk.latency = () => 1;
 
     const log = world.log();
-    const truncation = log.truncateTo(offset(2), { keepCopy: false });
-    expect(log.checkAppend(0)).toBe('OVERLOADED');
+    const truncation = log.truncation.truncateTo(offset(2), { keepCopy: false });
+    expect(log.capacity.checkAppend(0)).toBe('OVERLOADED');
     await world.run(truncation.then(() => log.append([batch(sent(2))])));
     await world.settle(100);
     expect(log.storedEnd).toBe(3);
     const retry = { ...sent(2), lastOffsetDelta: 0, maxTimestamp: 1 };
-    expect(log.checkSequence(retry)).toMatchObject({ kind: 'duplicate' });
+    expect(log.producers.check(retry)).toMatchObject({ kind: 'duplicate' });
   });
 
   it('does not rebuild producer state after a truncation from a snapshot whose following batches were deleted', async () => {
@@ -197,16 +197,16 @@ describe('PartitionLog.checkSequence', () => {
     const log = await world.create();
     const write = async (batches: Buffer[]) => {
       log.append(batches);
-      await world.run(log.flush());
+      await world.run(log.checkpoints.flush());
       log.setHighWatermark(log.logEndOffset);
     };
     await write([batch({ ...sent(0), payload: 200 })]);
     const others = [2, 3].map((baseOffset) => batch({ baseOffset, payload: 200 }));
     await write([batch({ ...sent(1), payload: 200 }), ...others]);
-    await world.run(log.deleteRecords(offset(2)));
+    await world.run(log.retention.deleteRecords(offset(2)));
     const retry = { ...sent(1), lastOffsetDelta: 0, maxTimestamp: 1 };
-    expect(log.checkSequence(retry)).toMatchObject({ kind: 'duplicate' });
-    await world.run(log.truncateTo(offset(3), { keepCopy: true }));
-    expect(log.checkSequence(retry)).toEqual({ kind: 'reject', code: 'UNKNOWN_PRODUCER' });
+    expect(log.producers.check(retry)).toMatchObject({ kind: 'duplicate' });
+    await world.run(log.truncation.truncateTo(offset(3), { keepCopy: true }));
+    expect(log.producers.check(retry)).toEqual({ kind: 'rejected', code: 'UNKNOWN_PRODUCER' });
   });
 });

@@ -5,7 +5,7 @@ import { fillLogs, firstBatchOf, runSpillingProducers } from './spilling-produce
 
 const maxProducerBytes = 16_384;
 const isKnown = (world: LogWorld, partition: number, producerId: number) =>
-  world.log(partition).checkSequence(firstBatchOf(producerId))?.kind;
+  world.log(partition).producers.check(firstBatchOf(producerId))?.kind;
 
 describe('ProducerMemory', () => {
   it('stays near its budget with ten times as much state, and forgets no producer', async () => {
@@ -43,7 +43,7 @@ describe('ProducerMemory', () => {
 
   it('stops the node if a released snapshot is corrupt, and replays the log after a restart', async () => {
     const { world } = await fillLogs({ maxProducerBytes }, 4, 200);
-    await world.run(world.log(0).flush());
+    await world.run(world.log(0).checkpoints.flush());
     for (const partition of [1, 2, 3]) {
       await world.settle(1);
       isKnown(world, partition, 0);

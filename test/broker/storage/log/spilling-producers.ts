@@ -23,7 +23,10 @@ export async function fillLogs(limits: Partial<LogLimits>, logs: number, produce
   const append = (partition: number, producerId: number): boolean => {
     const log = world.log(partition);
     const bytes = batch({ ...firstBatchOf(producerId), baseOffset: log.logEndOffset });
-    return log.checkAppend(bytes.length) === undefined && log.append([bytes]).kind === 'accepted';
+    return (
+      log.capacity.checkAppend(bytes.length) === undefined &&
+      log.append([bytes]).kind === 'accepted'
+    );
   };
   for (let partition = 0; partition < logs; partition++) await world.create(partition);
   let peakBytes = 0;
@@ -56,24 +59,24 @@ export async function runSpillingProducers(seed: number): Promise<void> {
     } else if (action === 1) await world.settle(20_000);
     else if (action < 4) {
       history.length = Math.max(0, history.length - random.below(20));
-      await world.run(log.truncateTo(offset(history.length), { keepCopy: false }));
+      await world.run(log.truncation.truncateTo(offset(history.length), { keepCopy: false }));
     } else {
       const sent = drawBatch(random, history);
-      await world.time.runUntil(() => log.checkAppend(100) === undefined, 1_000);
+      await world.time.runUntil(() => log.capacity.checkAppend(100) === undefined, 1_000);
       const expected = replay(history).check(sent);
       deepStrictEqual(
-        log.checkSequence(sent),
+        log.producers.check(sent),
         expected,
         `rule memory-changes-no-verdict: at step ${step}`,
       );
-      seen.add(expected.kind === 'reject' ? expected.code : expected.kind);
-      if (expected.kind !== 'append') continue;
+      seen.add(expected.kind === 'rejected' ? expected.code : expected.kind);
+      if (expected.kind !== 'fresh') continue;
       ok(log.append([batch(sent)]).kind === 'accepted');
       history.push(sent);
     }
     ok(world.fatal === undefined, `rule memory-changes-no-verdict: ${String(world.fatal)}`);
   }
-  for (const verdict of ['append', 'duplicate', 'PRODUCER_FENCED', 'UNKNOWN_PRODUCER'])
+  for (const verdict of ['fresh', 'duplicate', 'PRODUCER_FENCED', 'UNKNOWN_PRODUCER'])
     ok(seen.has(verdict), `no verdict was ${verdict}`);
 }
 

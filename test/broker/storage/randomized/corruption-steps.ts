@@ -45,7 +45,7 @@ export function damageStored(run: LogRun): StoredDamage | undefined {
         return;
       }
       check(
-        log.damage !== undefined,
+        log.integrity.damage !== undefined,
         () =>
           `rule torn-tail-or-corruption: lost records are reported: the log ends at ${log.logEndOffset}`,
       );

@@ -77,15 +77,15 @@ export async function crashAndCheck(
 async function truncateAtDamage(run: LogRun): Promise<void> {
   for (const partition of run.models.keys()) {
     const log = run.world.log(partition);
-    const at = log.damage?.at;
+    const at = log.integrity.damage?.at;
     if (at === undefined || at >= log.logEndOffset) continue;
     run.count('damage left in place');
     if (at <= log.logStartOffset) {
-      await run.world.run(log.resetTo(log.logStartOffset));
+      await run.world.run(log.truncation.resetTo(log.logStartOffset));
       continue;
     }
     if (at < log.highWatermark) log.setHighWatermark(at);
-    await run.world.run(log.truncateTo(at, { keepCopy: false }));
+    await run.world.run(log.truncation.truncateTo(at, { keepCopy: false }));
   }
 }
 
@@ -93,9 +93,9 @@ async function truncateAtDamage(run: LogRun): Promise<void> {
 async function clearDamage({ world, models }: LogRun): Promise<void> {
   for (const [partition, model] of models.entries()) {
     const log = world.log(partition);
-    if (log.damage === undefined) continue;
+    if (log.integrity.damage === undefined) continue;
     model.wasDamaged = true;
-    await world.run(log.clearDamage());
+    await world.run(log.integrity.clearDamage());
   }
 }
 
@@ -103,7 +103,7 @@ async function clearDamage({ world, models }: LogRun): Promise<void> {
 export async function awaitProducers({ world, models }: LogRun): Promise<void> {
   for (const [partition, { wasDamaged }] of models.entries())
     if (wasDamaged)
-      await world.time.runUntil(() => world.log(partition).producers !== undefined, 10_000);
+      await world.time.runUntil(() => world.log(partition).producers.current !== undefined, 10_000);
 }
 
 /** Compares the log with the model: byte for byte, or by key-value table once compacted. */

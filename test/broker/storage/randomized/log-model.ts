@@ -87,7 +87,7 @@ export class LogModel {
 
   /** Adopts the latest epoch, which may have outlived its batches after a failed write. */
   noteEpochs(log: PartitionLog): void {
-    this.epochKept = log.latestEpoch ?? 0;
+    this.epochKept = log.epochs.at(-1)?.epoch ?? 0;
   }
 
   noteStored(log: PartitionLog): void {
@@ -181,7 +181,7 @@ export class LogModel {
     }
     this.batches = this.batches.filter((batch) => batch.endOffset <= log.logEndOffset);
     this.begun = this.begun.filter((entry) => entry.startOffset <= log.logEndOffset);
-    this.epochKept = log.latestEpoch ?? 0;
+    this.epochKept = log.epochs.at(-1)?.epoch ?? 0;
     this.logStart = log.logStartOffset;
     this.stored = log.storedEnd;
     check(log.storedEnd === log.logEndOffset, () => `${log.storedEnd} is ${log.logEndOffset}`);
@@ -214,7 +214,7 @@ export class LogModel {
   #checkProducer(log: PartitionLog, producerId: number): void {
     const own = this.batches.filter((batch) => batch.producerId === producerId);
     const verdictOf = (baseSequence: number, count: number): SequenceVerdict | undefined =>
-      log.checkSequence({
+      log.producers.check({
         producerId,
         producerEpoch: 0,
         baseSequence,
@@ -225,7 +225,7 @@ export class LogModel {
     for (const [age, batch] of own.toReversed().entries()) {
       const verdict = verdictOf(batch.baseSequence, batch.endOffset - batch.baseOffset);
       if (verdict === undefined) return;
-      const isKnown = verdict.kind === 'duplicate' && verdict.batch.baseOffset === batch.baseOffset;
+      const isKnown = verdict.kind === 'duplicate' && verdict.baseOffset === batch.baseOffset;
       const isRemembered = age < limits.producerBatchesRemembered;
       check(
         isKnown === isRemembered,
@@ -236,7 +236,7 @@ export class LogModel {
     const next = last === undefined ? 0 : last.baseSequence + last.endOffset - last.baseOffset;
     const verdict = verdictOf(next, 1);
     check(
-      verdict === undefined || verdict.kind === 'append',
+      verdict === undefined || verdict.kind === 'fresh',
       () =>
         `rule state-matches-log: producer ${producerId} continues at sequence ${next}: ${verdict?.kind}`,
     );

@@ -1,5 +1,5 @@
 /** Applies random operations to the logs of one directory, checking each against the model. */
-import type { ReadRequest } from '../../../../broker/storage/log/log-reader.ts';
+import type { ReadRange } from '../../../../broker/storage/log/log-reader.ts';
 import type { PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
@@ -137,7 +137,7 @@ export class RandomizedLogRun implements LogRun {
   }
 
   /** Returns the offset to read next. */
-  async #checkRead(log: PartitionLog, model: LogModel, request: ReadRequest): Promise<number> {
+  async #checkRead(log: PartitionLog, model: LogModel, request: ReadRange): Promise<number> {
     const { from, upTo } = request;
     const reading = log.read(request);
     if (reading instanceof Promise) this.count('read from files');
@@ -165,7 +165,7 @@ export class RandomizedLogRun implements LogRun {
     model.noteStored(log);
     model.isCompacted = true;
     // As for max.compaction.lag.ms. A crash may interrupt it.
-    if (this.random.below(3) === 0) log.roll().catch(() => undefined);
+    if (this.random.below(3) === 0) log.rewriter.roll().catch(() => undefined);
     const running = beginCompaction(this.world, this.random, partition);
     if (this.random.below(3) === 0) {
       running.catch(() => undefined);
@@ -204,7 +204,7 @@ export class RandomizedLogRun implements LogRun {
     const least = Math.max(model.highWatermark, model.logStart, Math.min(reachedOnce, model.end));
     const to = least + this.random.below(model.end - least + 2);
     model.truncatingTo = Math.min(model.boundary(to), model.end);
-    const truncation = log.truncateTo(offset(to), { keepCopy: false });
+    const truncation = log.truncation.truncateTo(offset(to), { keepCopy: false });
     if (this.random.below(3) === 0) {
       truncation.catch(() => undefined);
       await runEvents(this.world, this.random.below(80));
@@ -231,7 +231,7 @@ export class RandomizedLogRun implements LogRun {
     const range = model.highWatermark - model.logStart;
     if (range <= 0) return;
     model.deletingTo = model.logStart + 1 + this.random.below(range);
-    const deleting = log.deleteRecords(offset(model.deletingTo));
+    const deleting = log.retention.deleteRecords(offset(model.deletingTo));
     if (this.random.below(4) === 0) {
       deleting.catch(() => undefined);
       await runEvents(this.world, this.random.below(60));
@@ -250,9 +250,9 @@ export class RandomizedLogRun implements LogRun {
 
   async #beginEpoch(log: PartitionLog, model: LogModel): Promise<void> {
     const epoch = leaderEpoch(model.epoch + 1);
-    await this.world.run(log.beginEpoch(epoch));
+    await this.world.run(log.metadata.beginEpoch(epoch, log.logEndOffset));
     model.begun.push({ epoch, startOffset: offset(model.end) });
-    check(log.latestEpoch === epoch, () => `${log.latestEpoch} is ${epoch}`);
+    check(log.epochs.at(-1)?.epoch === epoch, () => `${log.epochs.at(-1)?.epoch} is ${epoch}`);
   }
 
   /** Deletes and recreates the log. Nothing of the old one may come back. */

@@ -1,7 +1,7 @@
 /**
  * The rare steps of the randomized test: disk faults, retention, resets and badly timed crashes.
  */
-import type { LogFailure } from '../../../../broker/storage/log/partition-log.ts';
+import type { LogFailure } from '../../../../broker/storage/log/log-truncation.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import {
   allOf,
@@ -105,18 +105,18 @@ async function fullDisk(run: LogRun, partition: number): Promise<void> {
       failed.add(number);
       model.failedAt(logEndOffset);
     };
-    world.log(number).setListener({ onStored: () => undefined, onFailure });
+    world.log(number).listener = { onStored: () => undefined, onFailure };
   }
   await world.settle(50);
   world.disk.capacityBytes = world.disk.usedBytes + random.below(1_000);
-  if (world.log(partition).checkAppend(2_000) === undefined)
+  if (world.log(partition).capacity.checkAppend(2_000) === undefined)
     run.append(world.log(partition), run.model(partition));
   await world.settle(100);
   if (failed.size > 0) run.count('disk full');
   const isOver = random.below(2) === 0;
   if (isOver) world.disk.capacityBytes = 2 ** 40;
   if (isOver && world.fatal === undefined) await serviceResumes(run);
-  for (const number of models.keys()) world.log(number).setListener(undefined);
+  for (const number of models.keys()) world.log(number).listener = undefined;
   if (isOver && world.fatal === undefined) return;
   world.disk.capacityBytes = 2 ** 40;
   await crash(run, random.below(2) === 0 ? 'kill' : 'power');
@@ -126,8 +126,11 @@ async function serviceResumes(run: LogRun): Promise<void> {
   const { world } = run;
   for (const [partition, model] of run.models.entries()) {
     const log = world.log(partition);
-    for (let tries = 0; log.checkAppend(10_000) !== undefined; tries++) {
-      check(tries < 10, () => `rule disk-reserve: service resumes: ${log.checkAppend(10_000)}`);
+    for (let tries = 0; log.capacity.checkAppend(10_000) !== undefined; tries++) {
+      check(
+        tries < 10,
+        () => `rule disk-reserve: service resumes: ${log.capacity.checkAppend(10_000)}`,
+      );
       await world.settle(1_100);
     }
     run.sequences.reset(model);
@@ -146,13 +149,13 @@ async function reserve(run: LogRun, partition: number): Promise<void> {
   const spareBytes = random.below(3_000);
   world.disk.capacityBytes = world.disk.usedBytes + reserveBytes + spareBytes;
   await world.settle(1_100);
-  log.checkAppend(1);
+  log.capacity.checkAppend(1);
   await world.settle(20);
   let accepted = 0;
-  while (log.checkAppend(700) === undefined) {
-    const before = log.unstoredBytes;
+  while (log.capacity.checkAppend(700) === undefined) {
+    const before = log.capacity.unstoredBytes;
     run.append(log, model, 1);
-    accepted += log.unstoredBytes - before;
+    accepted += log.capacity.unstoredBytes - before;
     check(
       accepted <= spareBytes + 700,
       () => `rule disk-reserve: the reserve is kept: ${accepted} of ${spareBytes}`,
@@ -168,12 +171,12 @@ async function retain(run: LogRun, partition: number): Promise<void> {
   const { world, random } = run;
   const log = world.log(partition);
   const model = run.model(partition);
-  const { config } = log;
+  const { config } = log.metadata;
   const isByAge = random.below(3) === 0;
   const retention = isByAge ? { retentionMs: 0 } : { retentionBytes: random.below(3_000) };
-  log.configure({ ...config, ...retention });
-  await world.run(log.applyRetention());
-  log.configure(config);
+  log.metadata.configure({ ...config, ...retention });
+  await world.run(log.retention.apply());
+  log.metadata.configure(config);
   if (log.logStartOffset === model.logStart) return;
   check(
     log.logStartOffset <= model.highWatermark,
@@ -190,7 +193,7 @@ async function resetLog(run: LogRun, partition: number): Promise<void> {
   model.logStart = run.model(partition).end + random.below(5);
   model.highWatermark = model.logStart;
   model.stored = model.logStart;
-  await world.run(world.log(partition).resetTo(offset(model.logStart)));
+  await world.run(world.log(partition).truncation.resetTo(offset(model.logStart)));
   run.models[partition] = model;
   run.sequences.reset(model);
   run.count('log reset');

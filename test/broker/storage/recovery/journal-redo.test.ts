@@ -232,7 +232,7 @@ describe('journal replay at startup', () => {
       if (parent?.kind === 'directory') parent.entries.delete(name);
       await world.start();
       expect(world.directory.damagedLogs()).toEqual(keys);
-      for (const { key } of logs) await world.run(world.log(key.partition).clearDamage());
+      for (const { key } of logs) await world.run(world.log(key.partition).integrity.clearDamage());
       await world.crash();
       expect(world.directory.damagedLogs()).toEqual([]);
     },
@@ -273,14 +273,14 @@ describe('journal replay at startup', () => {
     await world.start();
     for (const partition of partitions) {
       const log = world.log(partition);
-      expect(log.damage).toBeDefined();
-      await world.run(log.clearDamage());
+      expect(log.integrity.damage).toBeDefined();
+      await world.run(log.integrity.clearDamage());
     }
     world.log().append([batch({ baseOffset: world.log().logEndOffset })]);
     await world.settle(100);
     world.powerLoss(new SeededRandom(2), 'drop');
     await world.start();
-    expect(world.log().damage).toBeUndefined();
+    expect(world.log().integrity.damage).toBeUndefined();
   });
 
   it.each([2, 3, 4, 5, 1_000, 2 ** 50, Number.MAX_SAFE_INTEGER])(

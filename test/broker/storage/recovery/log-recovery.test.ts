@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { LogFailure, PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
+import type { LogFailure } from '../../../../broker/storage/log/log-truncation.ts';
+import type { PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import { LogChanges } from '../../../../broker/storage/log-store.ts';
 import { leaderEpoch } from '../../../../proto/model/offset.ts';
@@ -22,7 +23,7 @@ async function logWithFiveRecords(): Promise<Fixture> {
   await world.start();
   const log = await world.create();
   const failures: LogFailure[] = [];
-  log.setListener({ onStored() {}, onFailure: (failure) => failures.push(failure) });
+  log.listener = { onStored() {}, onFailure: (failure) => failures.push(failure) };
   log.append([batch({ baseOffset: 0, count: 5, payload: 500 })]);
   await world.settle();
   expect(log.storedEnd).toBe(5);
@@ -43,9 +44,12 @@ describe('log recovery', () => {
     const world = await createWorld(1_000_000);
     const producer = { producerId: 7, producerEpoch: 0 };
     world.log().append([batch({ baseOffset: 0, payload: 300, ...producer, baseSequence: 0 })]);
-    await world.run(world.log().flush());
-    const { folder, key } = world.log();
-    await world.run(world.log().saveMetadata(new LogChanges().truncateProducers(key, 0)));
+    await world.run(world.log().checkpoints.flush());
+    const {
+      files: { folder },
+      key,
+    } = world.log();
+    await world.run(world.log().metadata.save(new LogChanges().truncateProducers(key, 0)));
     world.kill();
     flipBit(world.disk, `${folder}/00000000000000000000.log`, 8 * 300);
     await world.start();
@@ -56,12 +60,12 @@ describe('log recovery', () => {
       baseOffset: 0,
       maxTimestamp: 1,
     };
-    expect(world.log().checkSequence(retry)).toMatchObject({ kind: 'duplicate' });
+    expect(world.log().producers.check(retry)).toMatchObject({ kind: 'duplicate' });
   });
 
   it('backs up and truncates a corrupt tail above the checkpoint end, marking the log as damaged', async () => {
     const { world, log } = await logWithFiveRecords();
-    await world.run(log.setVerifiedEpoch(leaderEpoch(1)));
+    await world.run(log.metadata.setVerifiedEpoch(leaderEpoch(1), log.storedEnd));
     const path = `/data/logs/${log.key.topicId}-0/00000000000000000000.log`;
     world.kill();
     flipBit(world.disk, path, 8 * 300);
@@ -70,12 +74,12 @@ describe('log recovery', () => {
       { verdict: 'damaged', logEndOffset: 0, reason: 'checksum mismatch' },
     ]);
     expect(world.directory.recovered[0]?.keptPaths).toHaveLength(1);
-    expect(world.log().damage).toMatchObject({ at: 0 });
+    expect(world.log().integrity.damage).toMatchObject({ at: 0 });
     await world.stop();
     await world.start();
-    expect(world.log().damage).toMatchObject({ at: 0 });
-    await world.run(world.log().clearDamage());
-    expect(world.log().damage).toBeUndefined();
+    expect(world.log().integrity.damage).toMatchObject({ at: 0 });
+    await world.run(world.log().integrity.clearDamage());
+    expect(world.log().integrity.damage).toBeUndefined();
   });
 
   it('rebuilds an idle log with corrupt metadata from its files and marks it as damaged', async () => {
@@ -89,7 +93,7 @@ describe('log recovery', () => {
 
     await world.start();
     expect(world.log().logEndOffset).toBe(3);
-    expect(world.log().damage).toMatchObject({ at: 3 });
+    expect(world.log().integrity.damage).toMatchObject({ at: 3 });
     expect(world.directory.damagedLogs()).toHaveLength(1);
   });
 
@@ -105,7 +109,7 @@ describe('log recovery', () => {
     await world.start();
     const log = await world.create();
     await world.appendSingly(log, 6, 200);
-    await world.run(log.flush());
+    await world.run(log.checkpoints.flush());
     world.kill();
     const names = await world.files();
     expect(names).toHaveLength(6);
@@ -114,7 +118,8 @@ describe('log recovery', () => {
       await world.run(fs.remove(`/data/logs/${log.key.topicId}-0/${name}`));
     }
     await world.start();
-    expect(world.log()).toMatchObject({ logStartOffset: 0, logEndOffset: 5, damage: { at: 0 } });
+    expect(world.log()).toMatchObject({ logStartOffset: 0, logEndOffset: 5 });
+    expect(world.log().integrity.damage?.at).toBe(0);
     expect(await world.files()).toEqual(names.slice(1, 5));
   });
 
@@ -136,8 +141,8 @@ describe('log recovery', () => {
 
   it('marks a log as damaged when it is shorter than when it last matched the leader', async () => {
     const log = await recoverBelowVerifiedEnd();
-    expect(log.damage?.at).toBe(2);
-    expect(log.verifiedEpoch).toBeLessThan(7);
+    expect(log.integrity.damage?.at).toBe(2);
+    expect(log.metadata.verifiedEpoch).toBeLessThan(7);
   });
 
   it('still reports damage after a crash in the middle of truncating it', async () => {
@@ -152,7 +157,7 @@ describe('log recovery', () => {
       world.disk.latency = () => 1;
       await world.startAndDie(events);
       await world.crash();
-      expect(world.log().damage).toMatchObject({ at: 0 });
+      expect(world.log().integrity.damage).toMatchObject({ at: 0 });
     }
   });
 });

@@ -72,7 +72,11 @@ async function afterCleanShutdown(): Promise<LogWorld> {
   for (const partition of [0, 1, 2]) await world.create(partition);
   for (const partition of [0, 1]) {
     world.log(partition).append([batch({ baseOffset: 0 })]);
-    await world.run(world.log(partition).setVerifiedEpoch(leaderEpoch(1)));
+    await world.run(
+      world
+        .log(partition)
+        .metadata.setVerifiedEpoch(leaderEpoch(1), world.log(partition).storedEnd),
+    );
   }
   await world.settle();
   await world.stop();
@@ -161,9 +165,9 @@ describe('storage startup interrupted by a power loss', () => {
     const keys = Array.from({ length: 6 }, (_, partition) => keyOf(partition));
     await world.run(world.directory.create(keys));
     for (const baseOffset of [0, 1, 2]) await world.appendToEach(keys, baseOffset);
-    await world.run(world.log().truncateTo(offset(1), { keepCopy: false }));
+    await world.run(world.log().truncation.truncateTo(offset(1), { keepCopy: false }));
     world.log().append([batch({ baseOffset: 1, fill: 0x7a })]);
-    await world.run(world.log().flush());
+    await world.run(world.log().checkpoints.flush());
     world.kill();
     await world.corruptMetadata();
 
@@ -201,7 +205,7 @@ describe('unsynced changes of a killed process, followed by a power loss', () =>
 
   it('do not bring back the segments of a log that was reset', async () => {
     const world = await twoSegments();
-    await killAt(world, onFolderSync(/-0$/, 2), () => world.log().resetTo(offset(1)));
+    await killAt(world, onFolderSync(/-0$/, 2), () => world.log().truncation.resetTo(offset(1)));
     await losePowerInFirstWrite(world);
     expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 1 }]);
   });
@@ -233,8 +237,8 @@ describe('unsynced changes of a killed process, followed by a power loss', () =>
     world.log().setHighWatermark(offset(4));
     await world.stop();
     await world.start();
-    await killAt(world, onFolderSync(/-0$/), () => world.log().deleteRecords(offset(4)));
-    await world.run(world.log().resetTo(offset(0)));
+    await killAt(world, onFolderSync(/-0$/), () => world.log().retention.deleteRecords(offset(4)));
+    await world.run(world.log().truncation.resetTo(offset(0)));
     world.powerLoss(new SeededRandom(1), 'drop');
     await world.start();
     expect(world.log().logEndOffset).toBe(0);
@@ -248,7 +252,10 @@ describe('storage startup with missing files', () => {
     await world.start();
     expect(world.directory.damagedLogs()).toEqual([keyOf(0)]);
     // Its verified epoch is cleared, so an election will not prefer it.
-    expect([0, 1].map((partition) => world.log(partition).verifiedEpoch)).toEqual([undefined, 1]);
+    expect([0, 1].map((partition) => world.log(partition).metadata.verifiedEpoch)).toEqual([
+      undefined,
+      1,
+    ]);
     expect([0, 1, 2].map((partition) => world.log(partition).logEndOffset)).toEqual([0, 1, 0]);
   });
 
@@ -317,7 +324,7 @@ describe('storage startup with missing files', () => {
     world.kill();
     reads.remove();
     await world.start();
-    expect(world.log().damage).toMatchObject({ at: 0 });
+    expect(world.log().integrity.damage).toMatchObject({ at: 0 });
   });
 
   it('marks an active log as damaged even though journal replay recreates its missing segment at full length', async () => {

@@ -16,7 +16,9 @@ describe('backup of a truncated log tail', () => {
     await world.appendSingly(await world.create(), 6, 100);
     await world.crash();
     for (const to of offsets) {
-      expect(await world.run(world.log().truncateTo(offset(to), { keepCopy: false }))).toBe(to);
+      expect(
+        await world.run(world.log().truncation.truncateTo(offset(to), { keepCopy: false })),
+      ).toBe(to);
     }
     const names = await world.disk.mount().list('/data/truncated');
     return names.map((name) => {

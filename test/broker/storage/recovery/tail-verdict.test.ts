@@ -45,7 +45,7 @@ describe('telling a torn write from corruption when record values resemble batch
     const world = await crashWithValue(batch({ baseOffset: 2 }));
     truncateFile(world.disk, file, payload);
     await world.start();
-    const { damage, awaitsBatches } = world.log();
+    const { damage, awaitsBatches } = world.log().integrity;
     expect([damage?.at, awaitsBatches]).toEqual([1, true]);
   });
 
@@ -59,7 +59,7 @@ describe('telling a torn write from corruption when record values resemble batch
       flipBit(world.disk, file, 8 * (first.length + layout.batchLength + 1) + 4);
       await world.start();
       expect(world.directory.recovered).toMatchObject([recovered]);
-      expect(world.log().damage).toMatchObject({ at: 1 });
+      expect(world.log().integrity.damage).toMatchObject({ at: 1 });
     },
   );
 });

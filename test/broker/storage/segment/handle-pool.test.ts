@@ -46,7 +46,7 @@ describe('reusing the path of a file that was deleted during a read', () => {
     await copyFrom(0);
     const before = await world.run(world.files());
     const removal = world.disk.faults.add(allOf(onOperation('remove'), onPath(/04\.log$/)), hang);
-    const truncation = log.truncateTo(offset(3), { keepCopy: false });
+    const truncation = log.truncation.truncateTo(offset(3), { keepCopy: false });
     await world.settle();
     expect(removal.hitCount).toBe(1);
     const lookup = log.findTimestamp(5).catch(() => undefined);

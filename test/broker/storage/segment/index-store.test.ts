@@ -53,7 +53,7 @@ describe('persisted segment indexes', () => {
     const world = await unloadedLog();
     await world.stop();
     await world.start();
-    await world.run(world.log().truncateTo(offset(0), { keepCopy: false }));
+    await world.run(world.log().truncation.truncateTo(offset(0), { keepCopy: false }));
     await append(world, newPayloads);
     await world.run(world.directory.close({ brokerEpoch: undefined }));
     world.powerLoss(new SeededRandom(1), 'drop');
@@ -128,7 +128,7 @@ describe('persisted segment indexes', () => {
 
   it('let a timestamp lookup skip segments without reading them', async () => {
     const world = await unloadedLog();
-    world.log().configure({ ...world.config, segmentBytes: 100 });
+    world.log().metadata.configure({ ...world.config, segmentBytes: 100 });
     await append(world, Array<number>(300).fill(100));
     await world.settle(unloadMs);
     await world.run(readSecond(world));
@@ -158,7 +158,7 @@ describe('persisted timestamp of the oldest segment', () => {
     await append(world, [2_000], world.clock.wall());
     world.log().setHighWatermark(offset(3));
     await world.settle(unloadMs);
-    await world.run(world.log().deleteRecords(offset(2)));
+    await world.run(world.log().retention.deleteRecords(offset(2)));
     await world.crash();
     await append(world, [100], world.clock.wall());
     await world.settle(2 * world.config.retentionMs);
@@ -167,7 +167,7 @@ describe('persisted timestamp of the oldest segment', () => {
 
   it('does not delay retention after the log is reset and the node crashes', async () => {
     const world = await unloadedLog(2 ** 50);
-    await world.run(world.log().resetTo(offset(10)));
+    await world.run(world.log().truncation.resetTo(offset(10)));
     await append(world, [100], world.clock.wall());
     await world.crash();
     await world.settle(2 * world.config.retentionMs);

@@ -26,7 +26,7 @@ async function smallSegments(): Promise<LogWorld> {
     expect((await world.run(compact(world)))?.kind).toBe('done');
   }
   log.setHighWatermark(log.logEndOffset);
-  await world.run(log.flush());
+  await world.run(log.checkpoints.flush());
   return world;
 }
 

@@ -25,7 +25,7 @@ async function logWithBadSector(file = '02.log'): Promise<LogWorld> {
   await world.start();
   await world.appendSingly(await world.create(), 10, 600);
   world.log().setHighWatermark(offset(10));
-  await world.run(world.log().flush());
+  await world.run(world.log().checkpoints.flush());
   // The crash discards the indexes, so lookups have to scan the segment.
   await world.crash();
   makeUnreadable(world, file, 900);
@@ -40,9 +40,9 @@ describe('an unreadable disk sector', () => {
     );
     expect(found?.damage).toMatchObject({ at: 3, reason: 'unreadable disk sector' });
     const log = world.log();
-    await world.run(log.markDamage(offset(3)));
+    await world.run(log.integrity.markDamage(offset(3)));
     log.setHighWatermark(offset(3));
-    expect(await world.run(log.truncateTo(offset(3), { keepCopy: false }))).toBe(3);
+    expect(await world.run(log.truncation.truncateTo(offset(3), { keepCopy: false }))).toBe(3);
     log.append([batch({ baseOffset: 3, payload: 100 })]);
     await world.settle();
     expect(log.storedEnd).toBe(4);
@@ -59,9 +59,9 @@ describe('an unreadable disk sector', () => {
     const throttle = new TokenBucket(world.clock, 1e9);
     const found = await world.run(world.directory.scrub(keyOf(0), throttle, path));
     expect(found?.damage).toMatchObject({ at: 9, reason: 'unreadable disk sector' });
-    await world.run(log.markDamage(offset(9)));
+    await world.run(log.integrity.markDamage(offset(9)));
     log.setHighWatermark(offset(9));
-    expect(await world.run(log.truncateTo(offset(9), { keepCopy: false }))).toBe(9);
+    expect(await world.run(log.truncation.truncateTo(offset(9), { keepCopy: false }))).toBe(9);
     expect(world.fatal).toBeUndefined();
   });
 
@@ -80,14 +80,15 @@ describe('an unreadable disk sector', () => {
   it('makes recovery truncate the log if rebuilding producer state has to read it', async () => {
     const world = await logWithBadSector('08.log');
     world.log().append([batch({ baseOffset: 10 })]);
-    const flushed = world.log().flush();
+    const flushed = world.log().checkpoints.flush();
     // The next batch misses this checkpoint's snapshot, but joins the write that it waits for.
     world.stores.faults.add(onOperation('commit'), slowBy(100));
     await world.settle();
     world.log().append([batch({ baseOffset: 11 })]);
     await world.run(flushed);
     await world.crash();
-    expect(world.log()).toMatchObject({ logEndOffset: 9, damage: { at: 9 } });
+    expect(world.log()).toMatchObject({ logEndOffset: 9 });
+    expect(world.log().integrity.damage?.at).toBe(9);
   });
 
   it('fails a timestamp lookup instead of being skipped', async () => {
@@ -95,7 +96,7 @@ describe('an unreadable disk sector', () => {
     world.limits = { reserveBytes: 0, tailCacheBytes: 0 };
     await world.start();
     await world.appendSingly(await world.create(), 2, 600);
-    await world.run(world.log().flush());
+    await world.run(world.log().checkpoints.flush());
     await world.crash();
     makeUnreadable(world, '00.log', 900);
     for (const [at, timestamp] of [100, 500, 500].entries()) {
@@ -110,7 +111,7 @@ describe('an unreadable disk sector', () => {
     const world = await logWithBadSector();
     world.log().setHighWatermark(offset(2));
     // Offset 3 is in the unreadable batch, so its position cannot be determined.
-    const truncation = world.run(world.log().truncateTo(offset(3), { keepCopy: false }));
+    const truncation = world.run(world.log().truncation.truncateTo(offset(3), { keepCopy: false }));
     await expect(truncation).rejects.toMatchObject({ errno: 'EIO' });
     expect(world.log().logEndOffset).toBe(10);
   });
@@ -134,7 +135,8 @@ describe('an unreadable disk sector', () => {
     world.kill();
     makeUnreadable(world, '00.log', 13_000);
     await world.start();
-    expect(world.log()).toMatchObject({ logEndOffset: 1, damage: { at: 1 } });
+    expect(world.log()).toMatchObject({ logEndOffset: 1 });
+    expect(world.log().integrity.damage?.at).toBe(1);
     const [kept] = world.directory.recovered.flatMap(({ keptPaths }) => keptPaths);
     // The copy holds everything except the unreadable block.
     const bytes = world.disk.file(kept ?? '').content();
@@ -150,9 +152,9 @@ describe('an unreadable disk sector', () => {
     );
     expect(found?.damage).toMatchObject({ at: 7 });
     const log = world.log();
-    await world.run(log.markDamage(offset(7)));
+    await world.run(log.integrity.markDamage(offset(7)));
     log.setHighWatermark(offset(7));
-    expect(await world.run(log.truncateTo(offset(7), { keepCopy: false }))).toBe(7);
+    expect(await world.run(log.truncation.truncateTo(offset(7), { keepCopy: false }))).toBe(7);
     log.append([batch({ baseOffset: 7, payload: 100 })]);
     await world.settle();
     expect(log.storedEnd).toBe(8);
@@ -162,9 +164,9 @@ describe('an unreadable disk sector', () => {
   it('does not stop retention, which falls back to the file modification time', async () => {
     const world = await logWithBadSector('00.log');
     const log = world.log();
-    log.configure({ ...world.config, retentionMs: 1_000 });
+    log.metadata.configure({ ...world.config, retentionMs: 1_000 });
     await world.settle(100_000);
-    expect(await world.run(log.applyRetention())).toBe(10);
+    expect(await world.run(log.retention.apply())).toBe(10);
   });
 
   it('within a torn batch does not prevent startup', async () => {

@@ -34,7 +34,7 @@ class SequencedLog {
     const header = readBatchHeader(bytes, 0);
     if (header.kind !== 'batch') throw new Error(`a whole batch, not ${header.kind}`);
     const verdict = this.#producers.check(header);
-    if (verdict.kind === 'reject')
+    if (verdict.kind === 'rejected')
       throw new HighwaterError(verdict.code, verdict.code, { outcome: 'not-written' });
     if (verdict.kind === 'duplicate') return;
     this.#producers.apply({ ...header, baseOffset: this.values.length }, 0);

@@ -31,14 +31,14 @@ export const batchRepairMutants: readonly Mutant[] = [
     'save-epochs-late',
     'A follower saves a new epoch only with its next checkpoint.',
     'broker/storage/log/partition-log.ts',
-    'this.#latestEpoch !== epochBefore &&',
+    'latestEpoch(metadata.epochs) !== epochBefore &&',
     'false &&',
   ),
   mutant(
     'truncate-after-lost-end',
     'A log that has lost its end is truncated at its first damaged batch.',
-    'broker/storage/log/partition-log.ts',
-    'damage.at < end',
+    'broker/storage/log/log-integrity.ts',
+    'damage.at < checkpointEnd.offset',
     'false',
   ),
   {
@@ -113,7 +113,7 @@ export const batchRepairMutants: readonly Mutant[] = [
     'scrub-only-checkpointed',
     'The scrubber never checks the records of a log that is written slowly.',
     'broker/storage/cleaner/log-scrubber.ts',
-    'log.unflushedBytes > 0',
+    'log.files.unflushedBytes > 0',
     'false',
   ),
   mutant(
@@ -238,7 +238,7 @@ export const batchRepairMutants: readonly Mutant[] = [
   mutant(
     'keep-old-aborts',
     'A log does not replay the transactions of the segments that it has copied.',
-    'broker/storage/log/partition-log.ts',
+    'broker/storage/log/log-rewriter.ts',
     'if (copied !== undefined) await this.#forgetDerivedState(copied.hasTransactions);',
     '',
   ),

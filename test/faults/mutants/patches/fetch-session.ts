@@ -107,11 +107,7 @@ export const fetchSessionMutants: readonly Mutant[] = [
     'hide-local-deletion',
     'sessions-match-full-fetches',
     'A replica does not report a new log start offset.',
-    [
-      'broker/replication/partition-driver.ts',
-      'offset: this.log.logStartOffset }); this.#notifyFollowers(); this.#notifyListeners();',
-      'offset: this.log.logStartOffset }); this.#notifyFollowers();',
-    ],
+    ['broker/replication/replica-retention.ts', 'replica.reader.notify();', ''],
   ),
   mutant(
     'hide-remote-deletion',
@@ -119,7 +115,7 @@ export const fetchSessionMutants: readonly Mutant[] = [
     'A replica does not report a new start of its bucket.',
     [
       'broker/tiering/tiered-partition.ts',
-      'this.#replica.logStartOffset !== logStartOffset',
+      'this.#replica.reader.logStartOffset !== logStartOffset',
       'false',
     ],
   ),

@@ -8,9 +8,9 @@ export const queueStorageMutants: readonly Mutant[] = [
     breaks: 'Only the leader keeps unfinished jobs.',
     patches: [
       {
-        file: 'broker/replication/partition-driver.ts',
-        find: 'applyRetention(this.queueHold)',
-        replace: 'applyRetention(this.isLeader ? this.queueHold : undefined)',
+        file: 'broker/replication/replica-retention.ts',
+        find: 'deletableEnd, this.queueHold',
+        replace: "deletableEnd, state.role.kind === 'leader' ? this.queueHold : undefined",
       },
     ],
   },
@@ -80,7 +80,7 @@ export const queueStorageMutants: readonly Mutant[] = [
     breaks: 'A job is accepted although it expires before it is due.',
     patches: [
       {
-        file: 'broker/api/produce/batch-acceptance.ts',
+        file: 'broker/api/produce/batch-validator.ts',
         find: 'checkDelay(inspection, topic, nowMs) ??',
         replace: '',
       },

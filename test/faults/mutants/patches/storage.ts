@@ -8,8 +8,8 @@ export const storageMutants: readonly Mutant[] = [
     breaks: 'Truncation leaves the epoch history unchanged.',
     patches: [
       {
-        file: 'broker/storage/log/partition-log.ts',
-        find: 'this.#setEpochs(truncateEpochs(this.epochs, end.offset));',
+        file: 'broker/storage/log/log-truncation.ts',
+        find: 'metadata.epochs = truncateEpochs(metadata.epochs, end.offset);',
         replace: '',
       },
     ],
@@ -20,9 +20,9 @@ export const storageMutants: readonly Mutant[] = [
     breaks: 'Truncation leaves the in-memory producer state unchanged.',
     patches: [
       {
-        file: 'broker/storage/log/partition-log.ts',
-        find: 'await this.#replayProducers(segments, end.offset).catch(() => undefined)',
-        replace: 'this.#producers',
+        file: 'broker/storage/log/log-truncation.ts',
+        find: 'producers.adopt(await producers.replay(segments, end.offset).catch(() => undefined));',
+        replace: '',
       },
     ],
   },
@@ -32,8 +32,8 @@ export const storageMutants: readonly Mutant[] = [
     breaks: 'Truncation keeps producer snapshots above the new log end offset.',
     patches: [
       {
-        file: 'broker/storage/log/partition-log.ts',
-        find: 'changes.truncateProducers(this.key, end.offset);',
+        file: 'broker/storage/log/log-truncation.ts',
+        find: 'changes.truncateProducers(key, end.offset);',
         replace: '',
       },
     ],
@@ -44,14 +44,14 @@ export const storageMutants: readonly Mutant[] = [
     breaks: 'Files are truncated before the intent to truncate is durable.',
     patches: [
       {
-        file: 'broker/storage/log/partition-log.ts',
-        find: 'metadata.isTruncating = true; await this.saveMetadata(changes);',
+        file: 'broker/storage/log/log-truncation.ts',
+        find: 'metadata.isTruncating = true; await metadata.save(changes);',
         replace: '',
       },
       {
-        file: 'broker/storage/log/partition-log.ts',
-        find: 'isTruncating = false; await this.saveMetadata(new LogChanges());',
-        replace: 'isTruncating = false; await this.saveMetadata(changes);',
+        file: 'broker/storage/log/log-truncation.ts',
+        find: 'isTruncating = false; await metadata.save();',
+        replace: 'isTruncating = false; await metadata.save(changes);',
       },
     ],
   },
@@ -73,12 +73,12 @@ export const storageMutants: readonly Mutant[] = [
     breaks: 'Retention deletes records above the high watermark.',
     patches: [
       {
-        file: 'broker/storage/log/partition-log.ts',
-        find: 'Math.min(this.transactions.lastStableOffset ?? this.logStartOffset',
-        replace: 'Math.min(this.#logEndOffset',
+        file: 'broker/storage/log/log-retention.ts',
+        find: 'Math.min(transactions.lastStableOffset ?? metadata.logStartOffset',
+        replace: 'Math.min(this.#log.logEndOffset',
       },
       {
-        file: 'broker/storage/log/partition-log.ts',
+        file: 'broker/storage/log/log-retention.ts',
         find: 'if (to > highWatermark)',
         replace: 'if (false)',
       },
@@ -210,7 +210,7 @@ export const storageMutants: readonly Mutant[] = [
     breaks: 'Appends are accepted although the disk is full.',
     patches: [
       {
-        file: 'broker/storage/log/partition-log.ts',
+        file: 'broker/storage/log/log-capacity.ts',
         find: 'space.hasSpace(bytes)',
         replace: 'true',
       },
@@ -270,8 +270,8 @@ export const storageMutants: readonly Mutant[] = [
     breaks: 'The checkpoint end advances over unflushed bytes.',
     patches: [
       {
-        file: 'broker/storage/log/partition-log.ts',
-        find: 'await (flushLimit?.run(flush) ?? flush());',
+        file: 'broker/storage/log/log-checkpoints.ts',
+        find: 'await (limit?.run(flush) ?? flush());',
         replace: '',
       },
     ],
@@ -342,9 +342,9 @@ export const storageMutants: readonly Mutant[] = [
     breaks: 'A log that is marked idle writes to the journal, where recovery skips it.',
     patches: [
       {
-        file: 'broker/storage/log/partition-log.ts',
-        find: 'this.#activeFlag = undefined; this.#writer.detach();',
-        replace: 'this.#activeFlag = undefined;',
+        file: 'broker/storage/log/log-checkpoints.ts',
+        find: 'metadata.markIdle(); this.#writer.detach();',
+        replace: 'metadata.markIdle();',
       },
     ],
   },
@@ -392,9 +392,9 @@ export const storageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/storage/core/producer-state.ts',
-        find: 'const verdict = entry.isContinuedBy(batch) ? append : checkSequence(entry.batches(), batch);',
+        find: 'const verdict = entry.isContinuedBy(batch) ? fresh : checkSequence(entry.batches(), batch);',
         replace: `const checked = checkSequence(entry.batches(), batch);
-          const verdict = checked.kind === 'reject' ? append : checked;`,
+          const verdict = checked.kind === 'rejected' ? fresh : checked;`,
       },
     ],
   },
@@ -406,7 +406,7 @@ export const storageMutants: readonly Mutant[] = [
       {
         file: 'broker/storage/core/producer-state.ts',
         find: "reject('PRODUCER_FENCED')",
-        replace: 'append',
+        replace: 'fresh',
       },
     ],
   },
@@ -418,7 +418,7 @@ export const storageMutants: readonly Mutant[] = [
       {
         file: 'broker/storage/core/producer-state.ts',
         find: "reject('UNKNOWN_PRODUCER')",
-        replace: 'append',
+        replace: 'fresh',
       },
     ],
   },
@@ -464,10 +464,9 @@ export const storageMutants: readonly Mutant[] = [
     breaks: 'Producers are released although their snapshot is not in the store yet.',
     patches: [
       {
-        file: 'broker/storage/log/partition-log.ts',
-        find: 'const snapshot = producers?.snapshot(this.#logEndOffset);',
-        replace:
-          '$& if (producers) this.#context.producers.onSaved(producers, this.key, this.#logEndOffset);',
+        file: 'broker/storage/log/log-checkpoints.ts',
+        find: 'const snapshot = state?.snapshot(this.#log.logEndOffset);',
+        replace: '$& if (state) memory.onSaved(state, key, this.#log.logEndOffset);',
       },
     ],
   },
@@ -489,8 +488,8 @@ export const storageMutants: readonly Mutant[] = [
     breaks: 'Producers are forgotten when their batches are deleted.',
     patches: [
       {
-        file: 'broker/storage/log/partition-log.ts',
-        find: 'store.latestSnapshotEnd(this.key, this.highWatermark) >= end',
+        file: 'broker/storage/log/log-retention.ts',
+        find: 'this.#context.store.latestSnapshotEnd(key, metadata.highWatermark) >= end',
         replace: 'true',
       },
     ],

@@ -12,7 +12,7 @@ export const tieringMutants: readonly Mutant[] = [
     breaks: 'Local retention deletes records that are not in the manifest.',
     patches: [
       {
-        file: 'broker/storage/log/partition-log.ts',
+        file: 'broker/storage/log/log-retention.ts',
         find: 'config.isTiered ? uploadedEnd : Infinity',
         replace: 'Infinity',
       },

@@ -92,8 +92,8 @@ export const transactionMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/api/produce/batch-appender.ts',
-        find: 'this.ackCheck?.(append)',
-        replace: 'undefined',
+        find: 'this.#ackCheck(candidate)',
+        replace: 'Promise.resolve()',
       },
     ],
   },

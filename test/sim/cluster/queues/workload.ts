@@ -170,7 +170,7 @@ export class SimQueues {
 
   #observeLogStarts(jobsTopicId: string): void {
     for (const { id } of this.#cluster.brokers) {
-      const start = this.#cluster.replica(id, jobsTopicId, 0)?.logStartOffset ?? 0;
+      const start = this.#cluster.replica(id, jobsTopicId, 0)?.reader.logStartOffset ?? 0;
       this.#history.onExpired(this.#deletedBelow, start);
     }
   }
@@ -280,7 +280,9 @@ export class SimQueues {
     const node = this.#cluster.node(worker.nodeId);
     const [askedAtMs, before] = [world.time.now(), this.#shareLeaderOn(node)];
     const localStart =
-      (before && this.#cluster.replica(worker.nodeId, before.id.topicId, 0)?.localStartOffset) ?? 0;
+      (before &&
+        this.#cluster.replica(worker.nodeId, before.id.topicId, 0)?.reader.localStartOffset) ??
+      0;
     const jobs = await worker.receive({
       maxWaitMs: 1_000,
       maxRecords: this.#phase === 'running' ? choose(this.#random, [2, 10, 40]) : 0,

@@ -106,8 +106,8 @@ export class TransactionWorkload {
     return this.#stage.cluster.nodes
       .flatMap((node) => [...node.replicas])
       .every(
-        ({ log, lastStableOffset }) =>
-          !log.hasTransactions || lastStableOffset === log.logEndOffset,
+        ({ log, reader }) =>
+          !log.metadata.hasTransactions || reader.lastStableOffset === log.logEndOffset,
       );
   }
 

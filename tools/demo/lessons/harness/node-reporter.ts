@@ -83,7 +83,7 @@ export class NodeReporter {
     for (const replica of this.#watched?.node.broker?.replicaManager?.replicas() ?? []) {
       if (this.#subscribed.has(replica)) continue;
       this.#subscribed.add(replica);
-      replica.addSubscriber({ inFlightBytes: 0, notify: () => this.#report() });
+      replica.subscribers.add({ inFlightBytes: 0, notify: () => this.#report() });
     }
   }
 }

@@ -1,90 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { ReplicaLog } from '../../../broker/replication/replica-log.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { allOf, failWith, hang, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
+import { allOf, failWith, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
 import { batch } from '../storage/batches.ts';
-import { keyOf, LogWorld } from '../storage/log-world.ts';
 import { metadata } from './core/builders.ts';
 import { startReplica } from './support/replica-fixture.ts';
 import { scriptedLeader } from './support/scripted-leader.ts';
 
-describe('ReplicaLog backpressure', () => {
-  it('reports an idle log as backlogged before the node-wide limit would reject its appends', async () => {
-    const world = new LogWorld();
-    world.limits = { reserveBytes: 0, maxUnstoredBytes: 10_000 };
-    await world.start();
-    const logs = [];
-    for (let partition = 0; partition < 6; partition++) {
-      await world.create(partition);
-      logs.push(new ReplicaLog(world.log(partition)));
-    }
-    const stuck = world.disk.faults.add(onOperation('sync'), hang);
-    for (const log of logs.slice(0, 5)) log.append([batch({ baseOffset: 0, payload: 1_200 })]);
-    await world.settle();
-    const [, , , , , idle] = logs;
-    expect(idle?.isBacklogged).toBe(true);
-    let isDrained = false;
-    const drained = idle?.drained().then(() => {
-      isDrained = true;
-    });
-    await world.settle(100);
-    expect(isDrained).toBe(false);
-    expect(idle?.checkAppend(1_200)).toBeUndefined();
-    stuck.remove();
-    await world.run(Promise.resolve(drained));
-    expect(idle?.isBacklogged).toBe(false);
-  });
-
-  it('resolves drained() when a backlogged log is deleted', async () => {
-    const world = new LogWorld();
-    world.limits = { reserveBytes: 0 };
-    world.disk.latency = () => 5;
-    await world.start();
-    const log = new ReplicaLog(await world.create());
-    log.listen({ onStored() {}, onFailure() {}, onCorruptFile() {}, onProducersReplayed() {} });
-    const payload = 1024 * 1024;
-    for (let at = 0; at < 24; at++) log.append([batch({ baseOffset: at, payload })]);
-    await world.settle(4);
-    expect(log.isBacklogged).toBe(true);
-    const drained = log.drained();
-    await world.run(world.directory.delete([keyOf(0)]));
-    await world.run(drained);
-    expect(log.isBacklogged).toBe(false);
-  });
-
-  it.each([
-    ['write', 'EIO'],
-    ['sync', 'EIO'],
-    ['write', 'ENOSPC'],
-  ] as const)('resolves drained() after a %s fails with %s', async (kind, errno) => {
-    const world = new LogWorld();
-    world.limits = { reserveBytes: 0 };
-    await world.start();
-    const log = new ReplicaLog(await world.create());
-    log.listen({ onStored() {}, onFailure() {}, onCorruptFile() {}, onProducersReplayed() {} });
-    world.disk.faults.add(allOf(onOperation(kind), onPath(/\.log$/)), failWith(errno));
-    for (let at = 0; at < 17; at++) log.append([batch({ baseOffset: at, payload: 1024 * 1024 })]);
-    expect(log.isBacklogged).toBe(true);
-    await world.run(log.drained());
-    expect(world.fatal !== undefined).toBe(errno === 'EIO');
-    await world.run(log.drained());
-  });
-
-  it('resolves drained() on an idle log when storage fails for the whole node', async () => {
-    const world = new LogWorld();
-    world.limits = { reserveBytes: 0, maxUnstoredBytes: 10_000 };
-    await world.start();
-    const busy = new ReplicaLog(await world.create(0));
-    const idle = new ReplicaLog(await world.create(1));
-    world.disk.faults.add(onOperation('write'), failWith('EIO'));
-    busy.append([batch({ baseOffset: 0, payload: 6_000 })]);
-    expect(idle.isBacklogged).toBe(true);
-    await world.run(idle.drained());
-    expect(world.fatal).toBeDefined();
-  });
-});
-
-describe('ReplicaLog.truncate', () => {
+describe('truncating the log of a replica', () => {
   it('fails only the replica, recoverably, when the offset is inside a batch', async () => {
     const endpoint = scriptedLeader(({ slot, stream, leaderEpoch: epoch }, send) => {
       const opened = { slot, stream, leaderEpoch: epoch };
@@ -117,11 +39,11 @@ describe('ReplicaLog.truncate', () => {
     expect(failures).toMatchObject([{ code: 'CORRUPT_LOG', logEndOffset: 10 }]);
     expect(driver.state.role).toMatchObject({ kind: 'stopped', reason: 'log-failed' });
     // The log accepts appends, so the health check will reopen the replica.
-    expect(driver.log.checkAppend(100)).toBeUndefined();
+    expect(driver.log.capacity.checkAppend(100)).toBeUndefined();
   });
 });
 
-describe('ReplicaLog.reset', () => {
+describe('resetting the log of a replica', () => {
   it('does not treat uncommitted records as committed after a crash during the reset', async () => {
     const endpoint = scriptedLeader(({ slot, stream, logEnd, leaderEpoch: epoch }, send) => {
       const opened = { slot, stream, leaderEpoch: epoch };
@@ -155,7 +77,7 @@ describe('ReplicaLog.reset', () => {
   });
 });
 
-describe('ReplicaLog high watermark checkpoint', () => {
+describe('the saved high watermark of a replica', () => {
   /** Sends three committed records at once. */
   const leader = () =>
     scriptedLeader(({ slot, stream, leaderEpoch: epoch }, send) => {
@@ -179,7 +101,7 @@ describe('ReplicaLog high watermark checkpoint', () => {
     expect(failures).toMatchObject([{ code: 'DISK_FULL', logEndOffset: 0 }]);
 
     // The next replica does this if the history ends with an epoch that has no records.
-    expect(await world.run(log.truncateTo(offset(0), { keepCopy: false }))).toBe(0);
+    expect(await world.run(log.truncation.truncateTo(offset(0), { keepCopy: false }))).toBe(0);
     expect(log.highWatermark).toBe(0);
   });
 
@@ -188,7 +110,7 @@ describe('ReplicaLog high watermark checkpoint', () => {
     log.append([batch({ baseOffset: 0, count: 3 })]);
     log.setHighWatermark(offset(3));
     // This persists the high watermark before the log is marked as needing recovery.
-    await world.run(log.setVerifiedEpoch(leaderEpoch(1)));
+    await world.run(log.metadata.setVerifiedEpoch(leaderEpoch(1), log.storedEnd));
     await world.crash();
     expect([world.log().highWatermark, world.log().logEndOffset]).toEqual([0, 0]);
   });
