@@ -97,7 +97,7 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
   const produce = new ProduceApi({
     ...dependencies,
     appendChecks: [
-      ({ hosted: { topic } }) => refuseIfClosed(topic.name, topic.guardLock),
+      ({ hosted: { topic } }) => refuseIfClosed(topic.name, topic.settings.guardLock),
       (candidate) => transactions.checkAppend(candidate),
       (candidate) => guards.check(candidate),
     ],

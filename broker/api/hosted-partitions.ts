@@ -15,8 +15,6 @@ import type {
 } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits/limits.ts';
 import type { LeaderEpoch } from '../../proto/model/offset.ts';
-import type { TopicSettings } from '../../proto/model/settings/topic-settings.ts';
-import type { TimestampLimits } from '../../proto/records/produce-check.ts';
 import { addressDetails } from '../cluster/broker-addresses.ts';
 import type { Partition } from '../replication/partition.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
@@ -24,19 +22,7 @@ import type { ReplicaManager } from '../replication/replica-manager.ts';
 /** The `topicId` of a `TopicRef` that identifies its topic by name. */
 export const noTopicId = '' as TopicId;
 
-export interface HostedTopic
-  extends Partial<
-      Pick<
-        TopicSettings,
-        'usesLogAppendTime' | 'kafkaAcksOne' | 'guardLock' | 'compacts' | 'maxJobAgeMs'
-      >
-    >,
-    TimestampLimits {
-  readonly topicId: TopicId;
-  readonly name: string;
-  /** The topic's `max.message.bytes`. */
-  readonly maxBatchBytes: number;
-}
+export type HostedTopic = Pick<TopicImage, 'topicId' | 'name' | 'settings'>;
 
 export interface HostedPartition {
   readonly kind: 'hosted';
@@ -70,23 +56,8 @@ export function hostedPartitions(
           kind: 'failed',
           failure: explainMissing(nodeId, image(), ref, replicas() !== undefined),
         };
-      return { kind: 'hosted', topic: toHostedTopic(topic), replica };
+      return { kind: 'hosted', topic, replica };
     },
-  };
-}
-
-function toHostedTopic({ topicId, name, settings }: TopicImage): HostedTopic {
-  return {
-    topicId,
-    name,
-    maxBatchBytes: settings.maxMessageBytes,
-    usesLogAppendTime: settings.usesLogAppendTime,
-    maxTimestampAheadMs: settings.maxTimestampAheadMs,
-    maxTimestampBehindMs: settings.maxTimestampBehindMs,
-    compacts: settings.compacts,
-    maxJobAgeMs: settings.maxJobAgeMs,
-    kafkaAcksOne: settings.kafkaAcksOne,
-    guardLock: settings.guardLock,
   };
 }
 

@@ -12,10 +12,10 @@ export function addCompactionMetrics(registry: MetricsRegistry, node: NodeView):
     ['records_dropped', 'Records removed by compaction.', 'recordsDropped'],
   ] as const;
   for (const [name, help, key] of counters) {
-    const read = () => node.maintenance()?.compaction.counts[key] ?? 0;
+    const read = () => node.storage()?.maintenance.compaction.counts[key] ?? 0;
     registry.counter(`highwater_compaction_${name}_total`, help, read);
   }
-  const backlog = () => node.maintenance()?.compaction.backlog() ?? [];
+  const backlog = () => node.storage()?.maintenance.compaction.backlog() ?? [];
   registry.gauge(
     'highwater_compaction_backlog_bytes',
     'Uncompacted bytes in the logs that are due for compaction.',

@@ -65,12 +65,12 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   registry.gauge(
     'highwater_replicas_halted',
     'Replicas on this broker that have stopped, because following their leader would remove committed records.',
-    () => node.maintenance()?.haltedReplicas().length ?? 0,
+    () => node.storage()?.maintenance.haltedReplicas().length ?? 0,
   );
   registry.gauge(
     'highwater_logs_quarantined',
     'Logs in the quarantine folder of this broker, which stay there until an operator deletes them.',
-    () => node.maintenance()?.quarantinedLogs ?? 0,
+    () => node.storage()?.logs.quarantined ?? 0,
   );
   addBackupGauges(registry, node);
   registry.gauge(
@@ -207,22 +207,22 @@ function addRepairGauge(registry: MetricsRegistry, node: NodeView): void {
 /** A node without logs reports no free-space sample, since 0 would trigger an alert. */
 function addDiskGauges(registry: MetricsRegistry, node: NodeView): void {
   registry.gauge('highwater_disk_free_bytes', 'Free space on the log disk.', () => {
-    const space = node.maintenance()?.space;
+    const space = node.storage()?.logs.space;
     return space === undefined ? [] : [[{}, space.freeBytes]];
   });
   registry.gauge('highwater_disk_total_bytes', 'Size of the log disk.', () => {
-    const space = node.maintenance()?.space;
+    const space = node.storage()?.logs.space;
     return space === undefined ? [] : [[{}, space.totalBytes]];
   });
   registry.gauge(
     'highwater_disk_full',
     '1 if writes are rejected because the disk is full or would drop below disk-reserve-bytes, else 0.',
-    () => Number(node.maintenance()?.space.isOutOfSpace ?? false),
+    () => Number(node.storage()?.logs.space.isOutOfSpace ?? false),
   );
   registry.counter(
     'highwater_log_file_waits_total',
     "Reads and writes that waited for another log's file to close. If it keeps growing, raise the limit on file descriptors.",
-    () => node.maintenance()?.fileWaits ?? 0,
+    () => node.storage()?.logs.fileWaits ?? 0,
   );
 }
 
@@ -231,14 +231,14 @@ function addDegradationMetrics(registry: MetricsRegistry, node: NodeView): void 
     'highwater_flush_duration_seconds',
     'Latency of completed log flushes.',
     () => {
-      const histogram = node.maintenance()?.flushLatency.histogram;
+      const histogram = node.storage()?.logs.flushLatency.histogram;
       return histogram === undefined ? [] : [[{}, inSeconds(histogram)]];
     },
   );
   registry.gauge(
     'highwater_flush_current_seconds',
     'Latency of the last log flush, or the age of one in flight if that is greater. 0 on an idle disk.',
-    () => (node.maintenance()?.flushLatency.currentMs ?? 0) / 1_000,
+    () => (node.storage()?.logs.flushLatency.currentMs ?? 0) / 1_000,
   );
   registry.gauge(
     'highwater_broker_degraded',
@@ -256,17 +256,21 @@ function addScrubCounters(registry: MetricsRegistry, node: NodeView): void {
     ['corrupt_logs', 'Segments in which a scrub or a read found new corruption.', 'damagesFound'],
   ];
   for (const [name, help, key] of rows) {
-    registry.counter(`highwater_${name}_total`, help, () => node.maintenance()?.counts[key] ?? 0);
+    registry.counter(
+      `highwater_${name}_total`,
+      help,
+      () => node.storage()?.maintenance.counts[key] ?? 0,
+    );
   }
   registry.counter(
     'highwater_repaired_batches_total',
     'Batches copied from other replicas to repair damaged logs.',
-    () => node.batchRepairs()?.repairedBatches ?? 0,
+    () => node.storage()?.batchRepairs.repairedBatches ?? 0,
   );
   registry.gauge(
     'highwater_damaged_ranges',
     'Damaged ranges of offsets that no other replica has been able to supply.',
-    () => node.batchRepairs()?.unrepaired().length ?? 0,
+    () => node.storage()?.batchRepairs.unrepaired().length ?? 0,
   );
 }
 

@@ -15,9 +15,7 @@ import type { LockState } from '../coordinator/lock/core/lock-table.ts';
 import { type AnyCoordinators } from '../coordinator/runtime/coordinator-runtime.ts';
 import type { TransactionStats } from '../coordinator/transaction/transaction-coordinators.ts';
 import type { ShareLeader } from '../queue/share-leader.ts';
-import type { LogMaintenance } from '../replication/log-maintenance.ts';
 import type { Partition } from '../replication/partition.ts';
-import type { BatchRepairs } from '../replication/repair/batch-repairs.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import type { AuditLog } from '../security/audit-log.ts';
 import type { NodeCertificates } from '../security/certificates.ts';
@@ -111,20 +109,7 @@ export interface NodeView {
   statePools(): StatePools | undefined;
   limitUsage(): readonly LimitUsage[];
   /** Undefined until the node hosts replicas. */
-  maintenance():
-    | Pick<
-        LogMaintenance,
-        | 'counts'
-        | 'compaction'
-        | 'flushLatency'
-        | 'fileWaits'
-        | 'space'
-        | 'haltedReplicas'
-        | 'quarantinedLogs'
-        | 'producerBytes'
-      >
-    | undefined;
-  batchRepairs(): Pick<BatchRepairs, 'repairedBatches' | 'unrepaired'> | undefined;
+  storage(): Pick<ReplicaManager, 'logs' | 'maintenance' | 'batchRepairs'> | undefined;
   /** Undefined without remote storage. */
   backupStatus(): BackupStatus | undefined;
   isReady(): boolean;
@@ -179,8 +164,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     shareLeaders: () => broker?.shareLeaders() ?? [],
     statePools: () => broker?.statePools,
     limitUsage: () => node.limitUsage?.() ?? [],
-    maintenance: () => broker?.replicaManager?.maintenance,
-    batchRepairs: () => broker?.replicaManager?.batchRepairs,
+    storage: () => broker?.replicaManager,
     backupStatus: () => broker?.backupStatus,
     isReady,
     isActiveController: () => controller?.quorum.status.isActive ?? false,

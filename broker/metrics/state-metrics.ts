@@ -26,7 +26,7 @@ export function addStateMetrics(registry: MetricsRegistry, node: NodeView): void
   registry.gauge(
     'highwater_producer_state_bytes',
     'Memory for recognizing the retries of idempotent producers. Beyond half of memory-bytes, the state is read from disk.',
-    () => node.maintenance()?.producerBytes ?? 0,
+    () => node.storage()?.logs.producerBytes ?? 0,
   );
   registry.counter(
     'highwater_state_refusals_total',

@@ -120,16 +120,13 @@ export function readLocalTelemetry(node: NodeView, consoleAddress: string): Read
       .coordinators()
       .flatMap((coordinator) => coordinator.failures())
       .map((failure) => describeCoordinatorFailure(node.nodeId, failure)),
-    storage: storageFindings(
-      { maintenance: node.maintenance(), batchRepairs: node.batchRepairs() },
-      (topicId) => node.image()?.topics.get(topicId)?.name,
-    ),
+    storage: storageFindings(node.storage(), (topicId) => node.image()?.topics.get(topicId)?.name),
     // Every viewer gets the same report.
     limits: limitFindings(node.nodeId, node.limitUsage(), { hideNames: true }),
     backup: node.backupStatus(),
     metadataFork: node.cluster().fork,
     roundTrips: node.roundTrips(),
-    diskFreeBytes: node.maintenance()?.space.freeBytes,
+    diskFreeBytes: node.storage()?.logs.space.freeBytes,
   };
 }
 
@@ -150,12 +147,10 @@ function offsetsByTopic(node: NodeView): TopicTelemetry[] {
   for (const replica of node.replicas()) {
     const { topicId, partition } = replica;
     if (count++ >= maxReplicas) break;
-    let topic = topics.get(topicId);
-    if (topic === undefined) {
+    const topic = topics.getOrInsertComputed(topicId, () => {
       const traffic = node.traffic.topics.get(topicId);
-      topic = { ...emptyColumns(topicId), traffic: traffic && { ...traffic } };
-      topics.set(topicId, topic);
-    }
+      return { ...emptyColumns(topicId), traffic: traffic && { ...traffic } };
+    });
     const epoch = replica.leadership?.epoch;
     topic.partitions.push(partition);
     topic.leading.push(epoch === undefined ? 0 : epoch + 1);

@@ -143,7 +143,7 @@ export class CompactionQueue {
         throttle: this.#throttle,
         maxMapBytes: track.maxMapBytes,
         mayDropTombstones: isFullyReplicated(driver),
-        hold: driver.retention.queueHold,
+        hold: driver.retention.queueHold(),
       });
       if (report === undefined || report.kind === 'nothing-due') return 'finished';
       return this.#record(driver, report);

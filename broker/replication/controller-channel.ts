@@ -64,7 +64,7 @@ export class ControllerChannel {
   propose(replica: Replica, proposal: IsrProposal): void {
     const { leaderEpoch, partitionEpoch, isr, semiSync, semiSyncReplicas, offeredTo } = proposal;
     const { reason, details, removedAt } = proposalReason(replica.state, proposal);
-    const base = this.#baseProposal(replica, leaderEpoch);
+    const base = baseProposal(replica, leaderEpoch);
     this.#lagMeter.measure(replica.log, removedAt, (measured) => {
       const bytes = Array.from(
         measured,
@@ -87,16 +87,14 @@ export class ControllerChannel {
   resign(replica: Replica, leaderEpoch: LeaderEpoch): void {
     this.#proposals.add({
       replica,
-      wire: { ...this.#baseProposal(replica, leaderEpoch), resigns: true },
-      proposal: undefined,
+      wire: { ...baseProposal(replica, leaderEpoch), resigns: true },
     });
   }
 
-  transferReady(replica: Replica, successor: NodeId, leaderEpoch: LeaderEpoch): void {
+  transferReady(replica: Replica, transferredTo: NodeId, leaderEpoch: LeaderEpoch): void {
     this.#proposals.add({
       replica,
-      wire: { ...this.#baseProposal(replica, leaderEpoch), transferredTo: successor },
-      proposal: undefined,
+      wire: { ...baseProposal(replica, leaderEpoch), transferredTo },
     });
   }
 
@@ -139,22 +137,6 @@ export class ControllerChannel {
   close(): void {
     this.#proposals.close();
     this.#isClosed = true;
-  }
-
-  #baseProposal(replica: Replica, leaderEpoch: LeaderEpoch): PartitionProposal {
-    const { topicId, partition, state } = replica;
-    return {
-      topicId,
-      partition,
-      leaderEpoch,
-      partitionEpoch: state.metadata?.partitionEpoch ?? (0 as PartitionProposal['partitionEpoch']),
-      isr: [],
-      semiSync: 'unspecified',
-      reason: '',
-      details: new Map(),
-      semiSyncReplicas: 0,
-      resigns: false,
-    };
   }
 
   #flush(): void {
@@ -223,6 +205,24 @@ export class ControllerChannel {
     }
     if (left === 0) this.#scheduleRepeat();
   }
+}
+
+function baseProposal(
+  { topicId, partition, state }: Replica,
+  leaderEpoch: LeaderEpoch,
+): PartitionProposal {
+  return {
+    topicId,
+    partition,
+    leaderEpoch,
+    partitionEpoch: state.metadata?.partitionEpoch ?? (0 as PartitionProposal['partitionEpoch']),
+    isr: [],
+    semiSync: 'unspecified',
+    reason: '',
+    details: new Map(),
+    semiSyncReplicas: 0,
+    resigns: false,
+  };
 }
 
 type LogPosition = Pick<SendElectionReport, 'verifiedEpoch' | 'storedEnd'>;

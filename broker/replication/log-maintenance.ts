@@ -11,7 +11,7 @@ import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
-import type { FoundDamage } from '../storage/cleaner/log-scrubber.ts';
+import { type FoundDamage, mayScrub } from '../storage/cleaner/log-scrubber.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { CompactionQueue } from './compaction-queue.ts';
 import type { PartitionDriver } from './partition-driver.ts';
@@ -119,7 +119,7 @@ export class LogMaintenance {
     const throttle = this.#scrubThrottle;
     if (throttle === undefined) return;
     const scrub: Task = {
-      isDue: (driver) => !driver.isStopped && this.#options.logs.mayScrub(driver),
+      isDue: (driver) => !driver.isStopped && mayScrub(driver.log),
       run: async (driver) => {
         await this.#scrub(driver, throttle);
         await throttle.take(scrubBytesPerLog);
@@ -133,14 +133,6 @@ export class LogMaintenance {
     return [...this.#options.hosted.replicas()].filter(
       ({ state: { role } }) => role.kind === 'stopped' && role.reason === 'halted',
     );
-  }
-
-  get producerBytes(): number {
-    return this.#options.logs.producerBytes;
-  }
-
-  get quarantinedLogs(): number {
-    return this.#options.logs.quarantined;
   }
 
   /** Adds a replica whose log has failed or has had read errors to the periodic health checks. */
@@ -157,19 +149,6 @@ export class LogMaintenance {
       this.#retentionDue.clear();
       void this.#runTask(this.#retention, due);
     });
-  }
-
-  get flushLatency(): LogDirectory['flushLatency'] {
-    return this.#options.logs.flushLatency;
-  }
-
-  get fileWaits(): number {
-    return this.#options.logs.fileWaits;
-  }
-
-  /** The free space on the log disk. */
-  get space(): LogDirectory['space'] {
-    return this.#options.logs.space;
   }
 
   /** Cancels all tasks. A running one ends after its current read or write. */
@@ -322,8 +301,7 @@ export class LogMaintenance {
   async #scrub(driver: PartitionDriver, throttle: TokenBucket, path?: string): Promise<boolean> {
     const { logs } = this.#options;
     const report = await logs.scrub(driver, throttle, path, (damage) => {
-      const isKnown =
-        logs.get(driver)?.integrity.damagedRanges.some(({ from }) => from === damage.at) ?? false;
+      const isKnown = driver.log.integrity.damagedRanges.some(({ from }) => from === damage.at);
       if (!isKnown) this.counts.damagesFound++;
       this.#options.onDamage(driver, damage, isKnown);
     });

@@ -326,7 +326,7 @@ export class PartitionDriver implements Partition, Replica {
       case 'append-replicated':
         return this.#appendReplicated();
       case 'reply':
-        return this.#requests.take(effect.token)?.done(effect.result);
+        return this.#reply(effect.token, effect.result);
       case 'watermark':
         return this.#onHighWatermark(effect.offset);
       case 'truncate':
@@ -365,14 +365,18 @@ export class PartitionDriver implements Partition, Replica {
       case 'event':
         if (effect.event.event === 'became-leader') this.#beginEpoch(effect.event.leaderEpoch);
         return this.#node.record(this, effect.event);
-      case 'halt':
-        return;
     }
   }
 
   /** No need to wait: the epoch's records are flushed after it, and acknowledged only then. */
   #beginEpoch(epoch: LeaderEpoch): void {
     this.#after(this.log.metadata.beginEpoch(epoch, this.log.logEndOffset));
+  }
+
+  #reply(token: number, result: ProduceResult): void {
+    const request = this.#requests.take(token);
+    invariant(request !== undefined, 'a produce request is completed only once');
+    request.done(result);
   }
 
   #append(effect: AppendProduced): void {

@@ -65,6 +65,7 @@ export class ReplicaManager {
   readonly #options: ReplicaManagerOptions;
   readonly #drivers = new Map<string, PartitionDriver>();
   #image: MetadataImage | undefined;
+  readonly logs: LogDirectory;
   readonly maintenance: LogMaintenance;
   readonly batchRepairs: BatchRepairs;
   readonly #repair: ReplicaRepair;
@@ -84,12 +85,13 @@ export class ReplicaManager {
 
   constructor(options: ReplicaManagerOptions) {
     this.#options = options;
+    this.logs = options.logs;
     this.#workOffBacklog = slicedJob(
       { lane: schedulerOf(options.node.clock).background, operation: 'topic-changes' },
       () => this.#backlogSteps(),
     );
     this.#repair = new ReplicaRepair(options.nodeId);
-    this.#repairTracker = new RepairTracker(options.logs, options.node.clock, (replica) =>
+    this.#repairTracker = new RepairTracker(options.node.clock, (replica) =>
       this.#refresh(replica),
     );
     const open = (keys: readonly TopicIdPartition[]): void => this.#enqueue(() => this.#open(keys));
@@ -138,14 +140,14 @@ export class ReplicaManager {
     const kept = wereAbandoned ? hosted.filter(isLastCopy).map(partitionIdOf) : assigned;
     const opened = this.#provisioner
       .quarantineUnassigned(kept, () => this.#image === undefined)
-      .then(() => this.#options.logs.replaceLost(assigned))
+      .then(() => this.logs.replaceLost(assigned))
       .then(() => this.#open(assigned));
     // Shutdown must wait for this like any other task before it closes the logs.
     this.#work = opened.catch(() => undefined);
     await opened;
     await this.settled();
     // Catching up may load thousands of idle logs. Joining ISRs before that would stall writes.
-    await this.#options.logs.whenLoadQueueDrained();
+    await this.logs.whenLoadQueueDrained();
     this.maintenance.start();
   }
 
@@ -251,8 +253,7 @@ export class ReplicaManager {
   /** Unless the result is `open`, the replica must be closed so that its log can be repaired. */
   #repairVerdict(driver: PartitionDriver, hosted: HostedPartition): RepairVerdict {
     if (!hosted.topic.settings.compacts && !driver.log.integrity.isDamaged) return 'open';
-    const log = this.#options.logs.get(driver);
-    return log === undefined ? 'open' : this.#repair.decide(log, hosted.partition);
+    return driver.log.isClosed ? 'open' : this.#repair.decide(driver.log, hosted.partition);
   }
 
   #close(driver: PartitionDriver, kind: 'log-failed' | 'stop' = 'log-failed'): void {
@@ -264,15 +265,14 @@ export class ReplicaManager {
 
   /** Starts a repair. The intact records are still served. */
   #onCorruption(driver: PartitionDriver, damage: FoundDamage, isKnown: boolean): void {
-    const { topicId, partition } = driver;
+    const { topicId, partition, log } = driver;
     if (!isKnown)
       this.#options.logger.error(
         'log-damaged',
         'Found corruption in a log; looking for an intact copy of the affected records.',
         { topic: this.#image?.topics.get(topicId)?.name, topicId, partition, ...damage },
       );
-    const log = this.#assignment(driver) && this.#options.logs.get(driver);
-    if (log === undefined || this.find(topicId, partition) !== driver) return;
+    if (this.#assignment(driver) === undefined || this.find(topicId, partition) !== driver) return;
     // Go by the file's name. Misplaced batches can lead a scan to offsets of another segment.
     const base = parseSegmentFileName(damage.path.slice(log.files.folder.length + 1)) ?? damage.at;
     this.batchRepairs.request(log, offset(Math.min(base, damage.at)), offset(base + 1));
@@ -335,9 +335,8 @@ export class ReplicaManager {
 
   /** Reopens a replica whose log had failed, typically on a full disk. */
   async #reopen(driver: PartitionDriver): Promise<void> {
-    const { topicId, partition } = driver;
-    const log = this.#options.logs.get(driver);
-    if (log === undefined || this.find(topicId, partition) !== driver) return;
+    const { topicId, partition, log } = driver;
+    if (log.isClosed || this.find(topicId, partition) !== driver) return;
     await log.checkpoints.flush().catch(() => undefined);
     // Some accepted batches are still not stored. The next health check tries again.
     if (log.storedEnd !== log.logEndOffset) return;
@@ -419,7 +418,7 @@ export class ReplicaManager {
   }
 
   async #openBatch(keys: readonly TopicIdPartition[]): Promise<void> {
-    const { logs } = this.#options;
+    const { logs } = this;
     const missing = keys.filter((key) => this.#assignment(key) && logs.get(key) === undefined);
     if (missing.length > 0) {
       await logs.create(missing);

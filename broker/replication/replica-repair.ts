@@ -14,7 +14,6 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import { FileSystemError } from '../storage/disk/file-system.ts';
 import type { PartitionLog } from '../storage/log/partition-log.ts';
-import type { LogDirectory } from '../storage/log-directory.ts';
 import { logName } from '../storage/log-key.ts';
 import { agreedEpoch } from './core/verified-epoch.ts';
 import type { PartitionDriver } from './partition-driver.ts';
@@ -48,15 +47,14 @@ export class ReplicaRepair {
 
   /** Durably removes the part of the log that cannot be trusted. */
   async truncate(log: PartitionLog, partition: PartitionState): Promise<void> {
-    if (log.integrity.awaitsBatches && log.integrity.damage !== undefined)
-      return acceptLoss(log, log.integrity.damage.at);
+    const { awaitsBatches, damage: known } = log.integrity;
+    if (awaitsBatches && known !== undefined) return acceptLoss(log, known.at);
     // Never truncate the refill: the leader may already have proposed this replica for the ISR.
     this.#refilling.add(logName(log.key));
     const agreed = agreedEpoch(log.metadata.verifiedEpoch, log.epochs);
     // This may be the only copy of records lost in an unclean election.
     const isOnlyCopy = predatesUncleanElection(agreed, partition.uncleanEpoch);
-    if (isOnlyCopy && log.integrity.damage !== undefined)
-      await truncateWithCopy(log, log.integrity.damage.at);
+    if (isOnlyCopy && known !== undefined) await truncateWithCopy(log, known.at);
     // Deletes nothing, but waits for a deletion in flight, which may move the start past the
     // damage.
     const logStartOffset = await log.retention.deleteRecords(log.logStartOffset);
@@ -110,7 +108,6 @@ const refillPollMs = 50;
  * admitted for records that it no longer has must stay suspect until it has them again (rule replica-eligibility).
  */
 export class RepairTracker {
-  readonly #logs: LogDirectory;
   readonly #clock: Clock;
   readonly #onChange: (driver: PartitionDriver) => void;
   readonly #before = new WeakMap<
@@ -119,8 +116,7 @@ export class RepairTracker {
   >();
   readonly #watched = new Set<PartitionDriver>();
 
-  constructor(logs: LogDirectory, clock: Clock, onChange: (driver: PartitionDriver) => void) {
-    this.#logs = logs;
+  constructor(clock: Clock, onChange: (driver: PartitionDriver) => void) {
     this.#clock = clock;
     this.#onChange = onChange;
   }
@@ -128,20 +124,13 @@ export class RepairTracker {
   /** Records the log's position, unless it is still short of the one before an earlier repair. */
   beforeTruncation(log: PartitionLog): void {
     if (this.#isShort(log)) return;
-    this.#before.set(log, {
-      end: log.logEndOffset,
-      verifiedEpoch: log.metadata.verifiedEpoch ?? 0,
-    });
+    const { verifiedEpoch = 0 } = log.metadata;
+    this.#before.set(log, { end: log.logEndOffset, verifiedEpoch });
   }
 
   /** True while the replica lacks records that it had. A leader's loss has been accepted. */
-  isCatchingUp(driver: PartitionDriver): boolean {
-    const log = driver.log.integrity.isDamaged ? this.#logs.get(driver) : undefined;
-    return (
-      log !== undefined &&
-      this.#isShort(log) &&
-      driver.state.metadata?.leader !== driver.status.nodeId
-    );
+  isCatchingUp({ log, state }: PartitionDriver): boolean {
+    return log.integrity.isDamaged && this.#isShort(log) && state.metadata?.leader !== state.self;
   }
 
   /** For a replica that is catching up inside the ISR, calls `onChange` when that ends. */

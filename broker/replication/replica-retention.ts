@@ -19,21 +19,17 @@ type Owner = Omit<Replica, 'retention'> & { readonly corruptFiles: CorruptFiles 
 const pauseIntervalMs = 5 * joinWindowMs;
 
 export class ReplicaRetention {
+  /** What retention and compaction must keep for queues. */
+  readonly queueHold: () => QueueHold | undefined;
   readonly #replica: Owner;
   readonly #clock: Clock;
-  readonly #queueHold: () => QueueHold | undefined;
   #pausedAtMs = -Infinity;
   #movedAtMs = -Infinity;
 
   constructor(replica: Owner, clock: Clock, queueHold: () => QueueHold | undefined) {
     this.#replica = replica;
     this.#clock = clock;
-    this.#queueHold = queueHold;
-  }
-
-  /** What retention and compaction must keep for queues. */
-  get queueHold(): QueueHold | undefined {
-    return this.#queueHold();
+    this.queueHold = queueHold;
   }
 
   /** Permanently deletes the records below `to`. Resolves to the new log start offset. */
@@ -55,7 +51,7 @@ export class ReplicaRetention {
     // to catch up, and skipping one would delay retention by a whole check interval.
     const isFrequent = this.#clock.now() < this.#movedAtMs + joinWindowMs;
     if (isFrequent && this.#remainingPauseMs() > 0) return;
-    const start = await log.retention.apply(reader.remote?.deletableEnd, this.queueHold);
+    const start = await log.retention.apply(reader.remote?.deletableEnd, this.queueHold());
     if (start > state.log.logStartOffset) this.onLogStartMoved();
   }
 

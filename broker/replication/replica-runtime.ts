@@ -21,8 +21,8 @@ export interface ReplicaRuntimeOptions {
   readonly queueHold?: ReplicaNode['queueHold'];
   /** Resolves a topic ID for log messages. */
   topicName(topicId: TopicId): string | undefined;
-  checkLease(): void;
-  onFailure(error: unknown): void;
+  readonly checkLease: () => void;
+  readonly onFailure: (error: unknown) => void;
 }
 
 const timerMs = 25;
@@ -38,6 +38,8 @@ export class ReplicaRuntime implements ReplicaNode {
   readonly streams: ReplicaNode['streams'];
   readonly controller: Omit<ControllerChannel, 'activeChanged'>;
   readonly queueHold: ReplicaNode['queueHold'];
+  readonly checkLease: () => void;
+  readonly fail: (error: unknown) => void;
   readonly #options: ReplicaRuntimeOptions;
   /** Rate-limited because one incident can affect thousands of partitions. */
   readonly #eventLogger: RateLimitedLogger;
@@ -50,6 +52,8 @@ export class ReplicaRuntime implements ReplicaNode {
     this.#options = options;
     this.clock = options.clock;
     this.queueHold = options.queueHold;
+    this.checkLease = options.checkLease;
+    this.fail = options.onFailure;
     this.#eventLogger = new RateLimitedLogger(options.logger, options.clock, {
       windowMs: 1_000,
       burst: 10,
@@ -91,14 +95,6 @@ export class ReplicaRuntime implements ReplicaNode {
         : 'A partition log failed and its replica is offline. If it does not recover by itself, restart this node to repair it.',
       isFull ? fields : { ...fields, error: cause },
     );
-  }
-
-  checkLease(): void {
-    this.#options.checkLease();
-  }
-
-  fail(error: unknown): void {
-    this.#options.onFailure(error);
   }
 
   requestTimer(replica: PartitionDriver): void {

@@ -6,7 +6,7 @@ import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { hasCopiedBacklog } from './core/follower.ts';
 import { behindSinceMs } from './core/lag.ts';
-import { isBelowMinIsr } from './core/produce.ts';
+import { isBelowMinIsr } from './core/metadata.ts';
 import { waitsToLead } from './core/roles.ts';
 import { isFallingBack } from './core/semi-sync.ts';
 import type { PartitionState } from './core/state.ts';

@@ -4,23 +4,18 @@ import type { PartitionLog } from '../storage/log/partition-log.ts';
 import type { Input } from './core/inputs.ts';
 import type { PartitionState } from './core/state.ts';
 import type { LogSubscribers } from './leader/log-subscribers.ts';
-import type { ReplicaReader } from './replica-reader.ts';
-import type { ReplicaStatus } from './replica-status.ts';
+import type { Partition } from './partition.ts';
+
+type Shared = 'topicId' | 'partition' | 'highWatermark' | 'reader' | 'status' | 'retention';
 
 /**
  * A local replica as the replication streams and the controller channel see it. `PartitionDriver`
  * implements it. Code outside this folder uses `Partition` instead.
  */
-export interface Replica {
-  readonly topicId: TopicId;
-  readonly partition: PartitionNumber;
+export interface Replica extends Pick<Partition, Shared> {
   readonly log: PartitionLog;
   readonly state: Readonly<PartitionState>;
-  readonly reader: ReplicaReader;
-  readonly status: ReplicaStatus;
   readonly subscribers: LogSubscribers;
-  readonly retention: { deleteRecords(to: Offset): Promise<Offset> };
-  readonly highWatermark: Offset;
   /** The offset of the first corruption known when the replica was opened; otherwise Infinity. */
   readonly intactEnd: number;
   /** Applies one input and runs its effects. A call from within an effect is queued. */

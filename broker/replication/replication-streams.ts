@@ -187,13 +187,10 @@ export class ReplicationStreams {
   }
 
   #connectionTo(leader: NodeId): LeaderConnection {
-    let connection = this.#connections.get(leader);
-    if (connection === undefined) {
+    return this.#connections.getOrInsertComputed(leader, () => {
       const backoff = new Backoff(reconnectBackoff);
-      connection = { receiver: undefined, waiting: new Set(), backoff, isBackingOff: false };
-      this.#connections.set(leader, connection);
-    }
-    return connection;
+      return { receiver: undefined, waiting: new Set(), backoff, isBackingOff: false };
+    });
   }
 
   /** Connects if necessary, then lets every waiting replica reopen its stream. */

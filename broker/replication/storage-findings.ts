@@ -3,24 +3,28 @@
 import type { StorageFindings } from '../../proto/model/cluster/storage-findings.ts';
 import type { TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { describeOffsets } from '../storage/core/damaged-ranges.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
 import type { LogMaintenance } from './log-maintenance.ts';
 import type { BatchRepairs } from './repair/batch-repairs.ts';
 
-interface FindingSources {
-  readonly maintenance: Pick<LogMaintenance, 'haltedReplicas' | 'quarantinedLogs'> | undefined;
-  readonly batchRepairs: Pick<BatchRepairs, 'unrepaired'> | undefined;
+export interface FindingSources {
+  readonly logs: Pick<LogDirectory, 'space' | 'quarantined'>;
+  readonly maintenance: Pick<LogMaintenance, 'haltedReplicas'>;
+  readonly batchRepairs: Pick<BatchRepairs, 'unrepaired'>;
 }
 
 const maxNamedFindings = 5;
 
 /** Undefined if there are none. A topic for which `nameOf` has no name is only counted. */
 export function storageFindings(
-  { maintenance, batchRepairs }: FindingSources,
+  sources: FindingSources | undefined,
   nameOf: (topicId: TopicId) => string | undefined,
 ): StorageFindings | undefined {
-  const quarantinedLogs = maintenance?.quarantinedLogs ?? 0;
-  const halted = maintenance?.haltedReplicas() ?? [];
-  const damaged = batchRepairs?.unrepaired() ?? [];
+  if (sources === undefined) return undefined;
+  const { logs, maintenance, batchRepairs } = sources;
+  const quarantinedLogs = logs.quarantined;
+  const halted = maintenance.haltedReplicas();
+  const damaged = batchRepairs.unrepaired();
   if (halted.length + quarantinedLogs + damaged.length === 0) return undefined;
   const named = ({ topicId, partition }: TopicIdPartition): string[] => {
     const name = nameOf(topicId);

@@ -226,12 +226,6 @@ export class LogDirectory {
     return mayExpire(log?.metadata.config ?? this.#options.configOf(key), hint, expiryTime());
   }
 
-  /** A cheap check of whether the log has anything to scrub. */
-  mayScrub(key: TopicIdPartition): boolean {
-    const log = this.#find(key);
-    return log !== undefined && this.#scrubber.mayScrub(log);
-  }
-
   /** Checks a log, or only its segment at `path`, for corruption. Undefined if there is no log. */
   async scrub(
     key: TopicIdPartition,

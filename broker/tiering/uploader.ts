@@ -335,7 +335,7 @@ export class Uploader {
       };
       this.#deleteBefore = Math.max(
         this.#deleteBefore,
-        expiredEnd(oldest, this.#settings, partition, this.#replica.retention.queueHold),
+        expiredEnd(oldest, this.#settings, partition, this.#replica.retention.queueHold()),
       );
     } catch (error) {
       this.#tolerateDamage(error);

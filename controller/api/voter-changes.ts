@@ -90,11 +90,8 @@ export class VoterChanges {
 
   #startOrJoin(request: ChangeVoterRequest): Promise<Revision> {
     const { requestId } = request;
-    const running = this.#running.get(requestId);
-    if (running !== undefined) return running;
-    const change = this.#change(request).finally(() => this.#running.delete(requestId));
-    this.#running.set(requestId, change);
-    return change;
+    const start = () => this.#change(request).finally(() => this.#running.delete(requestId));
+    return this.#running.getOrInsertComputed(requestId, start);
   }
 
   async #change(request: ChangeVoterRequest): Promise<Revision> {

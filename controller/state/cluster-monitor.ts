@@ -6,6 +6,7 @@
  * the active controller acts on them. Time during which this process was stalled does not count
  * against a broker's session (rule failure-detection).
  */
+import type { PartitionElectionReport } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { deltaBetween } from '../../proto/metadata/delta.ts';
 import type { BrokerImage, MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -34,7 +35,6 @@ import {
 import {
   decideElections,
   dueElections,
-  type PartitionReport,
   recordReports,
   scheduleEvaluation,
 } from './core/elections/election-tracker.ts';
@@ -172,7 +172,7 @@ export class ClusterMonitor implements MetadataWatcher {
   /** Records a broker's election reports, and commits any elections that they decide. */
   onElectionReports(
     from: { readonly nodeId: NodeId; readonly brokerEpoch: BrokerEpoch },
-    reports: readonly PartitionReport[],
+    reports: readonly PartitionElectionReport[],
   ): void {
     const { elections } = this.maintenance;
     const touched = recordReports(elections, this.#image, from, reports);

@@ -15,31 +15,22 @@ import { decompressionLimit } from './compression/codecs.ts';
 import { isTransactional } from './control-batch.ts';
 import type { RecordSummary } from './open-batch.ts';
 
-export interface ProduceLimits {
-  /** The topic's `max.message.bytes`, applied to the batch as sent. */
-  readonly maxBatchBytes: number;
-}
-
 export const checksumMismatch = batchError('CORRUPT_BATCH', 'record batch checksum mismatch');
 
-/** Checks that the span holds exactly one valid batch, and returns its header. Never throws. */
-export function checkProducedBatch(
-  bytes: Buffer,
-  span: { readonly at: number; readonly end: number },
-  produceLimits: ProduceLimits,
-): BatchHeader | BatchError {
-  if (span.end - span.at > produceLimits.maxBatchBytes) {
+/** Checks that the bytes hold exactly one valid batch, and returns its header. Never throws. */
+export function checkProducedBatch(bytes: Buffer, maxBytes: number): BatchHeader | BatchError {
+  if (bytes.length > maxBytes) {
     return batchError(
       'RECORD_TOO_LARGE',
-      `batch of ${span.end - span.at} bytes exceeds ${describeSizeLimit(produceLimits.maxBatchBytes)}`,
+      `batch of ${bytes.length} bytes exceeds ${describeSizeLimit(maxBytes)}`,
     );
   }
-  const header = readBatchHeader(bytes, span.at, span.end);
+  const header = readBatchHeader(bytes, 0);
   if (header.kind === 'error') return header;
   if (header.kind === 'torn') {
     return batchError('CORRUPT_BATCH', `incomplete batch: expected ${header.bytesNeeded} bytes`);
   }
-  if (header.byteLength !== span.end - span.at) {
+  if (header.byteLength !== bytes.length) {
     return batchError(
       'CORRUPT_BATCH',
       'unexpected bytes after the record batch; expected exactly one batch',

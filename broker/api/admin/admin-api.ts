@@ -365,11 +365,7 @@ export class AdminApi {
       )
       .slice(0, maxHoldingQueues);
     return {
-      ...describeCluster(
-        metadata,
-        local?.maintenance.space.isOutOfSpace ?? false,
-        context.listener,
-      ),
+      ...describeCluster(metadata, local?.logs.space.isOutOfSpace ?? false, context.listener),
       failedCoordinators: this.#options.coordinators.flatMap((each) => each.failures()),
       failingUploads: countFailingUploads(local?.replicas() ?? []) || undefined,
       holdingQueues,
@@ -465,7 +461,7 @@ export class AdminApi {
   measureDisk(): { spareBytes: number; logBytes: number; topics: TopicUsage[] } {
     const storage = this.#storage();
     return {
-      spareBytes: storage.maintenance.space.spareBytes,
+      spareBytes: storage.logs.space.spareBytes,
       logBytes: diskUsage(storage).logBytes,
       topics: usageByTopic(storage.replicas(), this.#options.admission.traffic),
     };

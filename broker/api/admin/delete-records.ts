@@ -35,10 +35,10 @@ export async function deleteRecords(
   const { replica, leadership, topic } = findLeader(partitions, request, 'delete');
   // Only the mirror deletes from a mirror, or a group could lack its records after the promotion.
   const isForeign =
-    request.topicGuard === undefined && topicState(topic.guardLock).kind === 'mirroring';
+    request.topicGuard === undefined && topicState(topic.settings.guardLock).kind === 'mirroring';
   const refusal = isForeign
-    ? refuseIfClosed(topic.name, topic.guardLock)
-    : refuseOtherGuard(request.topicGuard, topic.guardLock);
+    ? refuseIfClosed(topic.name, topic.settings.guardLock)
+    : refuseOtherGuard(request.topicGuard, topic.settings.guardLock);
   if (refusal !== undefined) throw failureToError(refusal);
   const subscribe = (wake: () => void) => replica.reader.onceChanged(wake);
   const waitAsLeader = (condition: () => boolean): Promise<boolean> =>

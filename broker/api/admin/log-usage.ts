@@ -2,15 +2,12 @@
 
 import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
-import type { LogMaintenance } from '../../replication/log-maintenance.ts';
 import type { Partition } from '../../replication/partition.ts';
-import type { BatchRepairs } from '../../replication/repair/batch-repairs.ts';
+import type { FindingSources } from '../../replication/storage-findings.ts';
 import { noTraffic, type TopicTraffic, type TrafficStats } from '../traffic.ts';
 
-export interface LocalStorage {
+export interface LocalStorage extends FindingSources {
   replicas(): Iterable<Partition>;
-  readonly maintenance: Pick<LogMaintenance, 'space' | 'haltedReplicas' | 'quarantinedLogs'>;
-  readonly batchRepairs: Pick<BatchRepairs, 'unrepaired'>;
 }
 
 export interface DiskUsage {
@@ -43,7 +40,7 @@ interface RemoteUsage {
 }
 
 export function diskUsage(storage: LocalStorage): DiskUsage {
-  const { freeBytes, isOutOfSpace } = storage.maintenance.space;
+  const { freeBytes, isOutOfSpace } = storage.logs.space;
   let logBytes = 0;
   for (const { log } of storage.replicas()) logBytes += log.files.bytes;
   return { logBytes, diskFreeBytes: freeBytes, isDiskFull: isOutOfSpace };

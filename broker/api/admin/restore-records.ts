@@ -47,7 +47,7 @@ export async function restoreRecords(
 ): Promise<void> {
   const headers = await validate(dependencies, request.batches);
   const { replica, topic } = findLeader(dependencies.partitions, request, 'restore');
-  const state = topicState(topic.guardLock);
+  const state = topicState(topic.settings.guardLock);
   if (state.kind !== 'restoring' && !(state.kind === 'mirroring' && state.phase === 'copying'))
     throw new HighwaterError(
       'INVALID_REQUEST',

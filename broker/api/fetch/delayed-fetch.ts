@@ -208,7 +208,7 @@ export class DelayedFetch {
    */
   #mustReadAlone(next: PartitionReader): boolean {
     const freeBytes = this.#hardBytes - this.#bytes - this.#reservedBytes;
-    const mayNotFit = ({ topic }: PartitionReader): boolean => topic.maxBatchBytes > freeBytes;
+    const mayNotFit = ({ topic }: PartitionReader) => topic.settings.maxMessageBytes > freeBytes;
     return this.#diskReads.some(({ reader }) => mayNotFit(reader) || mayNotFit(next));
   }
 

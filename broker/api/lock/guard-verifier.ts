@@ -48,7 +48,7 @@ export class GuardVerifier {
     write: { guard },
     acks,
   }: AppendCandidate): ReturnType<AppendCheck> {
-    const { guardLock } = topic;
+    const { guardLock } = topic.settings;
     if (guardLock !== undefined && guard?.name !== guardLock) {
       this.#options.admission.traffic.locks.refusedWrites++;
       const message = `topic "${topic.name}" accepts only writes that are guarded by lock "${guardLock}"; acquire it and pass it as the guard`;

@@ -82,15 +82,14 @@ export class BatchAppender {
 
   /** Returns the callback that completes the write. It is made here so that it cannot retain the batch. */
   #acknowledger({
-    hosted: {
-      topic: { topicId, usesLogAppendTime },
-      replica,
-    },
+    hosted: { topic, replica },
     write: { partition, expectedOffset },
     header: { maxTimestamp },
     index,
     response,
   }: AppendCandidate): (result: ProduceResult, refusal?: Failure) => void {
+    const { topicId } = topic;
+    const { usesLogAppendTime } = topic.settings;
     return (result, refusal) => {
       if (refusal !== undefined) {
         const failure = { ...refusal, maybeWritten: true };

@@ -28,7 +28,7 @@ import type {
   UnreadableBatch,
 } from '../../storage/compression/inspection.ts';
 import type { ProducerBatch } from '../../storage/core/producer-state.ts';
-import type { HostedPartition } from '../hosted-partitions.ts';
+import type { HostedPartition, HostedTopic } from '../hosted-partitions.ts';
 import type { RetryOrder, SequencedBatch } from './core/retry-order.ts';
 import type { ProducePolicy } from './produce-policy.ts';
 import type { PartitionWrite } from './produce-request.ts';
@@ -91,11 +91,12 @@ export class BatchValidator {
   validate(write: PartitionWrite, hosted: HostedPartition, attempt: Attempt): Validation {
     const { topic, replica } = hosted;
     const batch = toBatch(write.data, attempt.shouldCopy && !attempt.isOverloaded, this.#clock);
-    const span = { at: 0, end: batch.length };
     // The rest of an overloaded request is rejected in one tick, so it must not be checksummed.
     const unchecked = attempt.isOverloaded ? readBatchHeader(batch, 0) : undefined;
     const checked =
-      unchecked?.kind === 'batch' ? unchecked : checkProducedBatch(batch, span, topic);
+      unchecked?.kind === 'batch'
+        ? unchecked
+        : checkProducedBatch(batch, topic.settings.maxMessageBytes);
     const sent = checked.kind === 'batch' ? checked : readBatchHeader(batch, 0);
     if (sent.kind !== 'batch') return reject(checked as Problem);
 
@@ -110,7 +111,7 @@ export class BatchValidator {
     // The topic's size limit holds only for a new batch. A retry need only be well formed.
     if (
       checked.kind === 'error' &&
-      (isNew || checkProducedBatch(batch, span, limits).kind !== 'batch')
+      (isNew || checkProducedBatch(batch, limits.maxBatchBytes).kind !== 'batch')
     )
       return reject(checked);
     if (attempt.policy.waitsForBusyLog && isBusy(replica, header, verdict))
@@ -119,7 +120,7 @@ export class BatchValidator {
     const job = { bytes: batch, header };
     const inspection = attempt.inspection ?? this.#inspector.tryInline(job);
     if (inspection === undefined) return { kind: 'inspection', job };
-    const accepted = acceptRecords(job, inspection, hosted, isNew, this.#clock.wall());
+    const accepted = acceptRecords(job, inspection, topic, isNew, this.#clock.wall());
     if (accepted.kind === 'error') return reject(accepted, verdict);
     return { kind: 'valid', batch, header: accepted, verdict };
   }
@@ -153,17 +154,17 @@ export class BatchValidator {
 function acceptRecords(
   { bytes, header }: InspectionJob,
   inspection: Inspection,
-  { topic }: HostedPartition,
+  { name, settings }: HostedTopic,
   isNew: boolean,
   nowMs: number,
 ): BatchHeader | UnreadableBatch {
   if (inspection.kind === 'error') return inspection;
   const error =
-    (topic.usesLogAppendTime ? undefined : checkTimestamps(inspection, topic, nowMs)) ??
-    checkDelay(inspection, topic, nowMs) ??
-    (topic.compacts && inspection.hasKeylessRecord ? missingKeyError(topic.name) : undefined);
+    (settings.usesLogAppendTime ? undefined : checkTimestamps(inspection, settings, nowMs)) ??
+    checkDelay(inspection, settings, nowMs) ??
+    (settings.compacts && inspection.hasKeylessRecord ? missingKeyError(name) : undefined);
   if (error !== undefined && isNew) return error;
-  if (topic.usesLogAppendTime) return stampTimestamp(bytes, header, Math.floor(nowMs), true);
+  if (settings.usesLogAppendTime) return stampTimestamp(bytes, header, Math.floor(nowMs), true);
   const { maxTimestamp } = inspection;
   return maxTimestamp === header.maxTimestamp
     ? header

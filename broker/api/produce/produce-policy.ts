@@ -1,11 +1,11 @@
 /** Where the producers of the two protocols must be treated differently. Each listener names its policy. */
 
 import type { Acks } from '../../../proto/model/acks.ts';
-import type { HostedTopic } from '../hosted-partitions.ts';
+import type { TopicSettings } from '../../../proto/model/settings/topic-settings.ts';
 
 export interface ProducePolicy {
   /** The level at which a write is acknowledged. */
-  acksFor(requested: Acks, topic: HostedTopic): Acks;
+  acksFor(requested: Acks, settings: TopicSettings): Acks;
   /** Whether a busy log holds up the connection's writes, instead of failing them with OVERLOADED. */
   readonly waitsForBusyLog: boolean;
   /**
@@ -29,7 +29,7 @@ export const highwaterPolicy: ProducePolicy = {
  * - They continue their sequence, so a retry of a forgotten batch is written twice.
  */
 export const kafkaPolicy: ProducePolicy = {
-  acksFor: (requested, topic) => (requested === 'leader' && topic.kafkaAcksOne) || requested,
+  acksFor: (requested, { kafkaAcksOne }) => (requested === 'leader' && kafkaAcksOne) || requested,
   waitsForBusyLog: true,
   resumes: 'overlapping',
 };

@@ -163,7 +163,7 @@ export class RequestRunner {
       header: result.header,
       verdict: result.verdict,
       payload,
-      acks: policy.acksFor(acks, hosted.topic),
+      acks: policy.acksFor(acks, hosted.topic.settings),
       deadlineMs: this.#deadlineMs,
       expectedOffset: write.expectedOffset,
       index: this.#index,

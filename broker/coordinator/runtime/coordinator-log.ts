@@ -10,7 +10,6 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import { runSteps } from '../../../proto/runtime/sliced-work.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
-import { endOffsetOf } from '../../replication/batch-offsets.ts';
 import type { Partition } from '../../replication/partition.ts';
 import { fresh } from '../../storage/core/producer-state.ts';
 
@@ -84,11 +83,11 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
     await this.#waitUntilCommitted();
     for (let next = this.#replica.log.logStartOffset; this.isLeader && next < end;) {
       const range = { from: next, maxBytes: loadSliceBytes, upTo: end };
-      const { buffers } = await this.#replica.reader.read(range);
+      const { buffers, endOffset } = await this.#replica.reader.read(range);
       if (buffers.length === 0) break;
       beginActivity('coordinator-load');
       for (const buffer of buffers) await runSteps(lane, readRecords(buffer, onRecord));
-      next = endOffsetOf(buffers);
+      next = endOffset;
       // Cached reads never yield, and the estimates of the steps ignore the size of a record.
       if (next < end) await lane.yield();
     }

@@ -10,7 +10,7 @@ import type {
   Offset,
   PartitionEpoch,
 } from '../../../proto/model/offset.ts';
-import type { RequestToken } from './inputs.ts';
+import type { FollowerOpened, FollowerReported, FollowerStream, RequestToken } from './inputs.ts';
 
 export type Effect =
   | AppendProduced
@@ -30,7 +30,6 @@ export type Effect =
   | SendElectionReport
   | Resign
   | TransferReady
-  | Halt
   | { readonly kind: 'event'; readonly event: PartitionEvent };
 
 /** Stamp the request's batch with this offset and epoch, append it and push it to followers. */
@@ -106,12 +105,8 @@ export interface Receipt {
 }
 
 /** Respond to a follower's open request. After a `start` response, push batches to it. */
-export interface RespondToOpen {
+export interface RespondToOpen extends FollowerStream {
   readonly kind: 'open-response';
-  readonly follower: NodeId;
-  /** The follower's incarnation. Stream numbers restart with each one. */
-  readonly brokerEpoch: BrokerEpoch;
-  readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
   readonly response: OpenResponse;
 }
@@ -120,7 +115,7 @@ export interface RespondToOpen {
  * - `start`: the logs agree up to `from`, the follower's log end offset.
  * - `diverged`: the leader's largest epoch not above the follower's last one, and its end offset.
  *   The follower truncates and asks again (rule find-divergence-by-epoch).
- * - `reset`: the follower must discard its log and restart it at `logStart`.
+ * - `reset`: the follower must discard its log and restart it at `logStartOffset`.
  * - `rejected`: an epoch does not match, and neither side changes its log (rule ignore-other-epochs).
  */
 export type OpenResponse =
@@ -138,14 +133,14 @@ export type OpenResponse =
       readonly endOffset: Offset;
     }
   | { readonly kind: 'reset'; readonly logStartOffset: Offset }
-  | {
-      readonly kind: 'rejected';
-      readonly code:
-        | 'FENCED_LEADER_EPOCH'
-        | 'UNKNOWN_LEADER_EPOCH'
-        | 'NOT_LEADER'
-        | 'STALE_BROKER_EPOCH';
-    };
+  | { readonly kind: 'rejected'; readonly code: (typeof openRejections)[number] };
+
+export const openRejections = [
+  'FENCED_LEADER_EPOCH',
+  'UNKNOWN_LEADER_EPOCH',
+  'NOT_LEADER',
+  'STALE_BROKER_EPOCH',
+] as const;
 
 /** Stop pushing to this follower. */
 interface CloseFollower {
@@ -155,15 +150,9 @@ interface CloseFollower {
 }
 
 /** Send an open request to the leader. The new stream replaces any earlier one. */
-export interface OpenStream {
+export interface OpenStream extends Omit<FollowerOpened, 'kind' | 'follower' | 'base'> {
   readonly kind: 'open-stream';
   readonly leader: NodeId;
-  readonly leaderEpoch: LeaderEpoch;
-  readonly partitionEpoch: PartitionEpoch;
-  readonly brokerEpoch: BrokerEpoch;
-  readonly stream: number;
-  readonly lastEpoch: LeaderEpoch | undefined;
-  readonly logEndOffset: Offset;
 }
 
 /** Close the stream to the leader. */
@@ -173,17 +162,9 @@ interface CloseStream {
 }
 
 /** Report this replica's offsets to the leader. A later report supersedes an unsent one. */
-export interface Report {
+export interface Report extends Omit<FollowerReported, 'kind' | 'follower'> {
   readonly kind: 'report';
   readonly leader: NodeId;
-  readonly brokerEpoch: BrokerEpoch;
-  readonly stream: number;
-  readonly leaderEpoch: LeaderEpoch;
-  readonly logEndOffset: Offset;
-  /** Undefined until the replica has verified the current epoch (rule elections-compare-logs). */
-  readonly storedEnd: Offset | undefined;
-  /** Records below this offset are durably deleted. */
-  readonly logStartOffset: Offset;
 }
 
 /** The high watermark changed: wake readers and, on a leader, send it to the followers. */
@@ -243,14 +224,6 @@ interface TransferReady {
   readonly kind: 'transfer-ready';
   readonly successor: NodeId;
   readonly leaderEpoch: LeaderEpoch;
-}
-
-/** The replica has stopped rather than truncate committed records (rule never-truncate-committed). */
-interface Halt {
-  readonly kind: 'halt';
-  readonly reason: 'truncation-below-watermark';
-  readonly highWatermark: Offset;
-  readonly truncateTo: Offset;
 }
 
 /** A decision and its details, logged to explain each change of the leader, the ISR or the log. */
@@ -325,4 +298,9 @@ export type PartitionEvent =
     }
   | { readonly event: 'semi-sync-degraded'; readonly storedBy: readonly NodeId[] }
   | { readonly event: 'semi-sync-recovered' }
+  /** The replica has stopped rather than truncate committed records (rule never-truncate-committed). */
   | { readonly event: 'halted'; readonly watermark: Offset; readonly truncateTo: Offset };
+
+export function emitEvent(effects: Effect[], event: PartitionEvent): void {
+  effects.push({ kind: 'event', event });
+}

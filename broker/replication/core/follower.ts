@@ -16,10 +16,10 @@ import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts'
 import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { type Offset, offset } from '../../../proto/model/offset.ts';
+import { minOffset, type Offset, offset } from '../../../proto/model/offset.ts';
 import { epochAt, truncateEpochs } from '../../storage/core/epoch-history.ts';
 import { type EpochEnd, lastEpoch, truncationPoint } from './divergence.ts';
-import type { Effect } from './effects.ts';
+import { type Effect, emitEvent } from './effects.ts';
 import type { LeaderReachable, OpenResponded, Replicated, StreamClosed } from './inputs.ts';
 import type { Follower, PartitionState } from './state.ts';
 import { agreedEpoch, forgetLostEpoch, maybeVerify } from './verified-epoch.ts';
@@ -37,7 +37,7 @@ export function becomeFollower(state: PartitionState, leader: NodeId, effects: E
     epochStart: undefined,
   };
   state.role = role;
-  effects.push({ kind: 'event', event: { event: 'following', leader, leaderEpoch: epoch } });
+  emitEvent(effects, { event: 'following', leader, leaderEpoch: epoch });
   if (state.log.isTruncating) role.phase = 'truncating';
   else openStream(state, role, effects);
 }
@@ -98,22 +98,15 @@ export function onOpenResponse(
  * election is therefore copied again in full.
  */
 function mustRecopy(state: PartitionState): boolean {
-  const { metadata, log } = state;
+  const { metadata } = state;
   if (metadata?.settings.isCompacted !== true) return false;
-  return (
-    log.logEndOffset > log.logStartOffset &&
-    predatesUncleanElection(followedEpoch(state), metadata.uncleanEpoch)
-  );
+  return !isEmpty(state) && predatesUncleanElection(followedEpoch(state), metadata.uncleanEpoch);
 }
 
 /** Empties the log. It is not reported as data loss, since the leader has all of its offsets. */
 function recopy(state: PartitionState, role: Follower, effects: Effect[]): void {
-  const { logStartOffset, logEndOffset } = state.log;
-  effects.push({
-    kind: 'event',
-    event: { event: 'compacted-log-recopied', leaderEpoch: role.epoch, logEnd: logEndOffset },
-  });
-  truncateTo(state, role, logStartOffset, effects);
+  emitEvent(effects, { event: 'compacted-log-recopied', ...position(state, role) });
+  truncateTo(state, role, state.log.logStartOffset, effects);
 }
 
 /** The latest epoch whose history this log belongs to, even if it holds only older records. */
@@ -128,10 +121,9 @@ function followedEpoch({ log, verifiedEpoch, followedUncleanEpoch }: PartitionSt
  * metadata. It starts at its oldest file, and cannot know whether an older one is missing.
  */
 function hasStaleStart(state: PartitionState, role: Follower, leaderStart: Offset): boolean {
-  const { logStartOffset, logEndOffset } = state.log;
-  if (logStartOffset <= leaderStart) return false;
+  if (state.log.logStartOffset <= leaderStart) return false;
   const hasLostMetadata = state.isSuspect && state.verifiedEpoch === 0;
-  return hasLostMetadata || (logStartOffset === logEndOffset && mayHaveMissedLoss(state, role));
+  return hasLostMetadata || (isEmpty(state) && mayHaveMissedLoss(state, role));
 }
 
 /** Appends batches that continue the log, and closes the stream on any others (rule follower-validates-batches). */
@@ -165,12 +157,8 @@ export function onReplicated(state: PartitionState, input: Replicated, effects: 
  * leader has compacted, and so below the leader's high watermark.
  */
 function recopyTransactions(state: PartitionState, role: Follower, effects: Effect[]): void {
-  const { logStartOffset, logEndOffset } = state.log;
-  effects.push({
-    kind: 'event',
-    event: { event: 'transaction-marker-missed', leaderEpoch: role.epoch, logEnd: logEndOffset },
-  });
-  restartLog(state, role, logStartOffset, effects);
+  emitEvent(effects, { event: 'transaction-marker-missed', ...position(state, role) });
+  restartLog(state, role, state.log.logStartOffset, effects);
 }
 
 /** Checks for offset gaps and decreasing epochs, which the batch checksum does not cover. */
@@ -208,6 +196,10 @@ export function onLeaderReachable(
  */
 export function report(state: PartitionState, role: Follower, effects: Effect[]): void {
   const { log } = state;
+  invariant(
+    role.epoch >= (state.metadata?.leaderEpoch ?? 0),
+    'a follower reports in no older epoch',
+  );
   const isVerified = state.verifiedEpoch >= role.epoch && log.storedEnd >= (role.epochStart ?? 0);
   effects.push({
     kind: 'report',
@@ -242,31 +234,20 @@ function onDiverged(
   // Halt instead of discarding committed records (rule never-truncate-committed).
   if (point < highWatermark && !mayHaveMissedLoss(state, role)) {
     state.role = { kind: 'stopped', reason: 'halted' };
-    effects.push({
-      kind: 'event',
-      event: { event: 'halted', watermark: highWatermark, truncateTo: point },
-    });
-    effects.push({
-      kind: 'halt',
-      reason: 'truncation-below-watermark',
-      highWatermark,
-      truncateTo: point,
-    });
+    emitEvent(effects, { event: 'halted', watermark: highWatermark, truncateTo: point });
     return;
   }
   // The log is already empty and still starts beyond the divergence point.
-  if (point < log.logStartOffset && log.logEndOffset === log.logStartOffset)
-    return restartLog(state, role, point, effects);
+  if (point < log.logStartOffset && isEmpty(state)) return restartLog(state, role, point, effects);
   // Many truncations remove nothing and only lead to the next open request. Log the others.
   if (to < log.logEndOffset) {
-    const offsets = {
-      leaderEpoch: role.epoch,
-      logEnd: log.logEndOffset,
+    const event = to < highWatermark ? 'committed-records-truncated' : 'truncated';
+    emitEvent(effects, {
+      event,
+      ...position(state, role),
       truncateTo: to,
       watermark: highWatermark,
-    };
-    const event = to < highWatermark ? 'committed-records-truncated' : 'truncated';
-    effects.push({ kind: 'event', event: { event, ...offsets } });
+    });
   }
   truncateTo(state, role, to, effects);
 }
@@ -287,14 +268,15 @@ function mayHaveMissedLoss(
 
 /** True if the log has records from before such an election, rather than copied after it. */
 function mayHoldLostRecords(state: PartitionState, role: Follower): boolean {
-  return (
-    state.log.logEndOffset > state.log.logStartOffset &&
-    mayHaveMissedLoss(state, role, followedEpoch(state))
-  );
+  return !isEmpty(state) && mayHaveMissedLoss(state, role, followedEpoch(state));
 }
 
 function truncateTo(state: PartitionState, role: Follower, to: Offset, effects: Effect[]): void {
   const { log, highWatermark } = state;
+  invariant(
+    to >= highWatermark || mayHaveMissedLoss(state, role) || mustRecopy(state),
+    'committed records are truncated only after an unclean election or a lost quorum',
+  );
   // After an unclean election, keep records above the high watermark too. The newest records are
   // the ones lost, and a checkpointed high watermark is seconds old.
   const keepCopy = to < highWatermark || (to < log.logEndOffset && mayHaveMissedLoss(state, role));
@@ -310,7 +292,7 @@ export function truncateLog(
 ): void {
   const { log } = state;
   log.logEndOffset = to > log.logStartOffset ? to : log.logStartOffset;
-  log.storedEnd = log.storedEnd < log.logEndOffset ? log.storedEnd : log.logEndOffset;
+  log.storedEnd = minOffset(log.storedEnd, log.logEndOffset);
   log.epochs = [...truncateEpochs(log.epochs, log.logEndOffset)];
   if (state.highWatermark > log.logEndOffset) state.highWatermark = log.logEndOffset;
   beginTruncation(state, effects);
@@ -319,23 +301,16 @@ export function truncateLog(
 
 /** Handles `reset`: the leader's retention passed this log, or an empty log starts mid-batch. */
 function onReset(state: PartitionState, role: Follower, start: Offset, effects: Effect[]): void {
-  const { log } = state;
-  const isEmpty = log.logStartOffset === log.logEndOffset && start !== log.logEndOffset;
-  if (start > log.logEndOffset || isEmpty) restartLog(state, role, start, effects);
+  const end = state.log.logEndOffset;
+  if (start > end || (isEmpty(state) && start !== end)) restartLog(state, role, start, effects);
 }
 
 /** Discards the log and restarts it at the offset that the leader named (rule retention-and-resets). */
 function restartLog(state: PartitionState, role: Follower, start: Offset, effects: Effect[]): void {
-  const { log, highWatermark } = state;
   // The divergence point is unknown. No copy is kept, since the records have usually just expired.
   if (mayHoldLostRecords(state, role)) {
-    const offsets = {
-      leaderEpoch: role.epoch,
-      logEnd: log.logEndOffset,
-      leaderStart: start,
-      watermark: highWatermark,
-    };
-    effects.push({ kind: 'event', event: { event: 'log-discarded', ...offsets } });
+    const offsets = { leaderStart: start, watermark: state.highWatermark };
+    emitEvent(effects, { event: 'log-discarded', ...position(state, role), ...offsets });
   }
   role.phase = 'truncating';
   resetLog(state, start, effects);
@@ -347,7 +322,7 @@ export function resetLog(state: PartitionState, start: Offset, effects: Effect[]
   log.logStartOffset = start;
   log.logEndOffset = start;
   // Until the reset is durable, an election report must not claim more than the old log had.
-  log.storedEnd = log.storedEnd < start ? log.storedEnd : start;
+  log.storedEnd = minOffset(log.storedEnd, start);
   log.epochs = [];
   state.highWatermark = start;
   beginTruncation(state, effects);
@@ -356,7 +331,16 @@ export function resetLog(state: PartitionState, start: Offset, effects: Effect[]
 }
 
 function beginTruncation(state: PartitionState, effects: Effect[]): void {
-  if (state.log.logEndOffset === state.log.logStartOffset) forgetLostEpoch(state, effects);
+  if (isEmpty(state)) forgetLostEpoch(state, effects);
   state.log.truncations++;
   state.log.isTruncating = true;
+}
+
+function isEmpty({ log }: PartitionState): boolean {
+  return log.logEndOffset === log.logStartOffset;
+}
+
+/** The fields that say, in a log event, where this follower was. */
+function position({ log }: PartitionState, role: Follower) {
+  return { leaderEpoch: role.epoch, logEnd: log.logEndOffset };
 }

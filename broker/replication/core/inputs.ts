@@ -19,7 +19,7 @@ import type {
 import type { EpochHistory } from '../../storage/core/epoch-history.ts';
 import type { SequenceVerdict } from '../../storage/core/producer-state.ts';
 import type { OpenResponse } from './effects.ts';
-import type { PartitionMetadata } from './metadata.ts';
+import type { CommittedIsr, PartitionMetadata } from './metadata.ts';
 import type { UploadedLog } from './uploaded-log.ts';
 
 export type Input =
@@ -125,13 +125,18 @@ export interface VerifiedEpochPersisted {
   readonly epoch: LeaderEpoch;
 }
 
-/** On a leader: a follower's request to open or reopen its stream. */
-export interface FollowerOpened {
-  readonly kind: 'follower-opened';
+/** Identifies one stream of a follower. */
+export interface FollowerStream {
   readonly follower: NodeId;
+  /** The follower's incarnation. Stream numbers restart with each one. */
   readonly brokerEpoch: BrokerEpoch;
   /** Assigned by the follower. Within one incarnation, a higher number replaces a lower one. */
   readonly stream: number;
+}
+
+/** On a leader: a follower's request to open or reopen its stream. */
+export interface FollowerOpened extends FollowerStream {
+  readonly kind: 'follower-opened';
   readonly leaderEpoch: LeaderEpoch;
   /** The partition epoch that the follower has applied. */
   readonly partitionEpoch: PartitionEpoch;
@@ -146,11 +151,8 @@ export interface FollowerOpened {
 }
 
 /** On a leader: a follower's progress report. */
-export interface FollowerReported {
+export interface FollowerReported extends FollowerStream {
   readonly kind: 'follower-reported';
-  readonly follower: NodeId;
-  readonly brokerEpoch: BrokerEpoch;
-  readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
   readonly logEndOffset: Offset;
   /** Undefined until the follower has verified the current epoch. */
@@ -160,12 +162,8 @@ export interface FollowerReported {
 }
 
 /** On a leader: the link to a follower broke, or the follower closed its stream. */
-export interface FollowerClosed {
+export interface FollowerClosed extends FollowerStream {
   readonly kind: 'follower-closed';
-  readonly follower: NodeId;
-  /** The incarnation that opened the stream. Stream numbers restart with each one. */
-  readonly brokerEpoch: BrokerEpoch;
-  readonly stream: number;
   readonly nowMs: number;
   /** True if the follower closed the stream deliberately, as it does when its disk is full. */
   readonly hasLeft?: boolean;
@@ -186,13 +184,7 @@ export interface ProposalResolved {
  * - `unknown`: may still be committed.
  */
 export type ProposalOutcome =
-  | {
-      readonly kind: 'accepted';
-      readonly partitionEpoch: PartitionEpoch;
-      readonly isr: readonly NodeId[];
-      readonly semiSyncMembers: readonly NodeId[];
-      readonly semiSyncReplicas: number;
-    }
+  | ({ readonly kind: 'accepted' } & CommittedIsr)
   | { readonly kind: 'rejected'; readonly partitionEpoch: PartitionEpoch }
   | { readonly kind: 'unknown' };
 

@@ -10,14 +10,20 @@
  */
 
 import { sameMembers } from '../../../proto/model/ids.ts';
-import type { Effect } from './effects.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
+import { type Effect, emitEvent } from './effects.ts';
 import type { ProposalResolved, TimerFired } from './inputs.ts';
 import { awaitJoiners, endObsoleteWait } from './joining.ts';
 import { updateLag } from './lag.ts';
 import { maybeReportTransferReady } from './leadership-transfer.ts';
-import { countCopies, isSidelinedIn, type PartitionMetadata } from './metadata.ts';
+import {
+  type CommittedIsr,
+  isBelowMinIsr,
+  isSidelinedIn,
+  type PartitionMetadata,
+} from './metadata.ts';
 import { maybePropose, onProposalTimer, pauseProposals, reaffirm } from './proposals.ts';
-import type { CommittedIsr, Leader, PartitionState } from './state.ts';
+import type { Leader, PartitionState } from './state.ts';
 import { maybeVerify } from './verified-epoch.ts';
 import { completeWaiters, expireWaiters, failAll, failQueue } from './waiters.ts';
 import { advanceWatermark } from './watermark.ts';
@@ -28,6 +34,8 @@ export function becomeLeader(
   metadata: PartitionMetadata,
   effects: Effect[],
 ): void {
+  invariant(metadata.leaderEpoch > state.forfeitedEpoch, 'a replica leads each epoch at most once');
+  const { partitionEpoch, isr, semiSyncMembers, semiSyncReplicas } = metadata;
   const epochStart = state.log.logEndOffset;
   const role: Leader = {
     kind: 'leader',
@@ -39,14 +47,9 @@ export function becomeLeader(
     neverOpened: metadata.replicas
       .map(({ nodeId }) => nodeId)
       .filter((node) => node !== state.self),
-    lastRemovalEpoch: metadata.partitionEpoch,
+    lastRemovalEpoch: partitionEpoch,
     awaited: undefined,
-    committed: {
-      partitionEpoch: metadata.partitionEpoch,
-      isr: metadata.isr,
-      semiSyncMembers: metadata.semiSyncMembers,
-      semiSyncReplicas: metadata.semiSyncReplicas,
-    },
+    committed: { partitionEpoch, isr, semiSyncMembers, semiSyncReplicas },
     pending: undefined,
     semiSync: {
       acknowledgedEnd: epochStart,
@@ -64,17 +67,13 @@ export function becomeLeader(
   state.role = role;
   // An epoch is led once: a restart or a failed write forfeits it.
   state.forfeitedEpoch = metadata.leaderEpoch;
-  const { isr } = metadata;
   const { highWatermark } = state;
-  effects.push({
-    kind: 'event',
-    event: {
-      event: 'became-leader',
-      leaderEpoch: role.epoch,
-      epochStart,
-      watermark: highWatermark,
-      isr,
-    },
+  emitEvent(effects, {
+    event: 'became-leader',
+    leaderEpoch: role.epoch,
+    epochStart,
+    watermark: highWatermark,
+    isr,
   });
   maybeVerify(state, role.epoch, role.epochStart, effects);
   advance(state, role, effects);
@@ -97,15 +96,12 @@ export function stepDown(state: PartitionState, leader: Leader, effects: Effect[
     if (phase !== 'closed') effects.push({ kind: 'close-follower', follower, stream });
   }
   state.role = { kind: 'none' };
-  effects.push({
-    kind: 'event',
-    event: {
-      event: 'stepped-down',
-      leaderEpoch: leader.epoch,
-      logEnd: state.log.logEndOffset,
-      watermark: state.highWatermark,
-      unacknowledged,
-    },
+  emitEvent(effects, {
+    event: 'stepped-down',
+    leaderEpoch: leader.epoch,
+    logEnd: state.log.logEndOffset,
+    watermark: state.highWatermark,
+    unacknowledged,
   });
 }
 
@@ -206,9 +202,8 @@ export function adoptCommitted(
   leader.pending = undefined;
   // Transfers and reassignments raise the partition epoch without changing the sets.
   if (!sameMembers(before.isr, isr) || !sameMembers(before.semiSyncMembers, semiSyncMembers))
-    effects.push({ kind: 'event', event: { event: 'isr-changed', isr, semiSyncMembers } });
-  const minIsr = state.metadata?.settings.minInsyncReplicas ?? 1;
-  if (countCopies(state.metadata, isr) < minIsr) {
+    emitEvent(effects, { event: 'isr-changed', isr, semiSyncMembers });
+  if (isBelowMinIsr(state, leader)) {
     // The high watermark cannot advance below min ISR, so fail now, not by timeout (rule reject-below-min-isr).
     failQueue(leader.waiting.all, 'NOT_ENOUGH_REPLICAS_AFTER_APPEND', effects);
   }

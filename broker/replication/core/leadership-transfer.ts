@@ -15,7 +15,7 @@
 
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import type { Effect } from './effects.ts';
+import { type Effect, emitEvent } from './effects.ts';
 import type { TransferRequested } from './inputs.ts';
 import { lastStored } from './lag.ts';
 import type { Leader, PartitionState } from './state.ts';
@@ -103,7 +103,7 @@ export function chooseYieldTarget(
       leader.committed.isr.includes(nodeId) && (lastStored(leader, nodeId) ?? -1) >= required,
   )?.nodeId;
   if (successor !== undefined && leader.pending?.mayYield !== true)
-    effects.push({ kind: 'event', event: { event: 'leadership-offered', successor } });
+    emitEvent(effects, { event: 'leadership-offered', successor });
   return successor;
 }
 

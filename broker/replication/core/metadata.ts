@@ -1,14 +1,24 @@
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, PartitionEpoch } from '../../../proto/model/offset.ts';
 
+/** The committed ISR and semi-sync set, with the partition epoch used for compare-and-set. */
+export interface CommittedIsr {
+  /** Increases with each change to the partition. */
+  readonly partitionEpoch: PartitionEpoch;
+  /** It includes the leader, if there is one. */
+  readonly isr: readonly NodeId[];
+  /** Every replica that may hold a record acknowledged at `semi-sync`. Empty if that is unused. */
+  readonly semiSyncMembers: readonly NodeId[];
+  /** The k that elections use. May differ from `settings.semiSyncReplicas` until settled. */
+  readonly semiSyncReplicas: number;
+}
+
 /** The committed metadata of one partition. A higher `partitionEpoch` supersedes a lower one. */
-export interface PartitionMetadata {
+export interface PartitionMetadata extends CommittedIsr {
   /** Undefined while an election is open. Applying that fences the previous leader (rule elections-compare-logs). */
   readonly leader: NodeId | undefined;
   /** Increases with each election. */
   readonly leaderEpoch: LeaderEpoch;
-  /** Increases with each change to the partition. */
-  readonly partitionEpoch: PartitionEpoch;
   /** The assigned replicas in preference order. */
   readonly replicas: readonly ReplicaMetadata[];
   /**
@@ -21,17 +31,11 @@ export interface PartitionMetadata {
    * none.
    */
   readonly degraded?: ReadonlyMap<NodeId, 'sidelined' | 'needed'> | undefined;
-  /** The committed ISR. It includes the leader, if there is one. */
-  readonly isr: readonly NodeId[];
   /**
    * The eligible leader replicas. Only a suspect or corrupt replica reads this. A leader cannot
    * know whether its copy is current, and relies on rule watermark-needs-min-isr instead.
    */
   readonly elr: readonly NodeId[];
-  /** Every replica that may hold a record acknowledged at `semi-sync`. Empty if that is unused. */
-  readonly semiSyncMembers: readonly NodeId[];
-  /** The k that elections use. May differ from `settings.semiSyncReplicas` until settled. */
-  readonly semiSyncReplicas: number;
   /** The epoch of the latest unclean election, which permits truncating committed records. */
   readonly uncleanEpoch: LeaderEpoch | undefined;
   readonly settings: PartitionSettings;
@@ -78,4 +82,12 @@ export function countCopies(
 /** Whether the replica should stay out of the ISR, because its disk is degraded. */
 export function isSidelinedIn(metadata: PartitionMetadata | undefined, node: NodeId): boolean {
   return metadata?.degraded?.get(node) === 'sidelined';
+}
+
+/** True while acks=all writes are rejected and the high watermark stands still. */
+export function isBelowMinIsr(
+  { metadata }: { readonly metadata: PartitionMetadata | undefined },
+  { committed }: { readonly committed: CommittedIsr },
+): boolean {
+  return countCopies(metadata, committed.isr) < (metadata?.settings.minInsyncReplicas ?? 1);
 }

@@ -12,7 +12,7 @@ import { lastEpoch } from './divergence.ts';
 import type { Effect } from './effects.ts';
 import type { Produce } from './inputs.ts';
 import { isCoveredByLease, mayBeReplaced } from './leadership-transfer.ts';
-import { countCopies } from './metadata.ts';
+import { countCopies, isBelowMinIsr } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
 import type { Leader, PartitionState, Waiter } from './state.ts';
 import { acknowledge, completeWaiters, enqueue } from './waiters.ts';
@@ -24,7 +24,7 @@ export function onProduce(state: PartitionState, produce: Produce, effects: Effe
   if (role.kind !== 'leader') return reject(produce, 'NOT_LEADER', effects);
   role.nowMs = produce.nowMs;
   // Deduplicate first: a rejection would report a batch in the log as not written (rule idempotent-producers).
-  if (verdict.kind === 'duplicate') return awaitDuplicate(state, produce, verdict, effects);
+  if (verdict.kind === 'duplicate') return awaitDuplicate(state, role, produce, verdict, effects);
   const code = checkProduce(state, role, produce);
   if (code !== undefined) return reject(produce, code, effects);
   append(state, role, produce, effects);
@@ -69,19 +69,18 @@ function append(state: PartitionState, leader: Leader, produce: Produce, effects
   }
   log.logEndOffset = endOffset;
   effects.push({ kind: 'append', token, baseOffset, endOffset, leaderEpoch: leader.epoch });
-  awaitAcks(state, produce, { baseOffset, endOffset }, effects);
+  awaitAcks(state, leader, produce, { baseOffset, endOffset }, effects);
   if (produce.acks === 'semi-sync') maybePropose(state, leader, effects);
 }
 
 /** Acknowledges a duplicate with its original offsets, once it meets the requested acks level. */
 function awaitDuplicate(
   state: PartitionState,
+  leader: Leader,
   produce: Produce,
   range: OffsetRange,
   effects: Effect[],
 ): void {
-  const leader = state.role;
-  if (leader.kind !== 'leader') return;
   const { acks, token } = produce;
   // `awaitAcks` may name any offset. Never wait beyond the log end: the timeout would run before
   // the record exists, and no follower could store it.
@@ -93,7 +92,7 @@ function awaitDuplicate(
     effects.push({ kind: 'reply', token, result });
     return;
   }
-  awaitAcks(state, produce, range, effects);
+  awaitAcks(state, leader, produce, range, effects);
   completeWaiters(state, leader, effects);
   if (acks === 'semi-sync') maybePropose(state, leader, effects);
 }
@@ -126,12 +125,11 @@ function checkAcksReachable(
 
 function awaitAcks(
   state: PartitionState,
+  leader: Leader,
   produce: Produce,
   range: OffsetRange,
   effects: Effect[],
 ): void {
-  const leader = state.role;
-  if (leader.kind !== 'leader') return;
   const { token, acks, deadlineMs, nowMs } = produce;
   const isDuplicate = produce.verdict.kind === 'duplicate';
   const { baseOffset, endOffset } = range;
@@ -175,12 +173,6 @@ function withSemiSyncTimeout(state: PartitionState, waiter: Waiter, nowMs: numbe
 /** Levels that involve no follower depend on the lease (rule broker-leases). */
 function lacksLease({ isLeaseHeld }: PartitionState, acks: Acks): boolean {
   return !isLeaseHeld && (acks === 'none' || acks === 'leader');
-}
-
-/** True while acks=all writes are rejected. */
-export function isBelowMinIsr(state: PartitionState, leader: Leader): boolean {
-  const minIsr = state.metadata?.settings.minInsyncReplicas ?? 1;
-  return countCopies(state.metadata, leader.committed.isr) < minIsr;
 }
 
 function reject(produce: Produce, code: ErrorCode, effects: Effect[]): void {

@@ -5,7 +5,7 @@
  * leader epoch, on the stream and by the incarnation whose log matched the leader's, and is within the
  * leader's log.
  */
-import { type Offset, offset } from '../../../proto/model/offset.ts';
+import { minOffset, type Offset } from '../../../proto/model/offset.ts';
 import { compareTail } from './divergence.ts';
 import type { Effect, OpenResponse } from './effects.ts';
 import type { FollowerClosed, FollowerOpened, FollowerReported } from './inputs.ts';
@@ -42,8 +42,7 @@ export function onFollowerOpened(
     hasLeft: false,
     stuckAt: response.kind === 'start' ? stuckAt(state, before, opened) : undefined,
     behindSinceMs: role.neverOpened.includes(follower) ? -Infinity : before?.behindSinceMs,
-    logEndOffset:
-      opened.logEndOffset < state.log.logEndOffset ? opened.logEndOffset : state.log.logEndOffset,
+    logEndOffset: minOffset(opened.logEndOffset, state.log.logEndOffset),
     storedEnd: undefined,
     logStartOffset: 0,
     joinsAt: role.semiSync.acknowledgedEnd,
@@ -187,12 +186,6 @@ function buildOpenResponse(
       epoch === undefined ? (opened.base ?? agreement.at.endOffset) : agreement.at.endOffset;
     return { kind: 'diverged', epoch, endOffset };
   }
-  const { epochStart } = leader;
-  return {
-    kind: 'start',
-    from: offset(opened.logEndOffset),
-    epochStart,
-    highWatermark,
-    logStartOffset: log.logStartOffset,
-  };
+  const leaderOffsets = { epochStart: leader.epochStart, logStartOffset: log.logStartOffset };
+  return { kind: 'start', from: opened.logEndOffset, highWatermark, ...leaderOffsets };
 }

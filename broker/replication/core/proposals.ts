@@ -9,7 +9,7 @@
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, type Offset } from '../../../proto/model/offset.ts';
-import type { Effect, IsrProposal } from './effects.ts';
+import { type Effect, emitEvent, type IsrProposal } from './effects.ts';
 import { joiners } from './joining.ts';
 import { lagMs, lastStored } from './lag.ts';
 import { chooseYieldTarget } from './leadership-transfer.ts';
@@ -27,10 +27,7 @@ export function maybePropose(state: PartitionState, leader: Leader, effects: Eff
   const added = joiners(state, leader);
   if (added.length > 0) {
     const { highWatermark } = state;
-    effects.push({
-      kind: 'event',
-      event: { event: 'isr-expand-proposed', added, watermark: highWatermark },
-    });
+    emitEvent(effects, { event: 'isr-expand-proposed', added, watermark: highWatermark });
     return propose(state, leader, { kind: 'expand', isr: [...isr, ...added] }, effects);
   }
   const healthy = isrWithoutSidelined(state, leader);
@@ -81,10 +78,7 @@ export function onProposalTimer(state: PartitionState, leader: Leader, effects: 
     lagMs: lagMs(state, leader, node),
   }));
   const logEndOffset = state.log.logEndOffset;
-  effects.push({
-    kind: 'event',
-    event: { event: 'isr-shrink-proposed', removed, logEnd: logEndOffset, details },
-  });
+  emitEvent(effects, { event: 'isr-shrink-proposed', removed, logEnd: logEndOffset, details });
   const kept = isr.filter((node) => !removed.includes(node));
   propose(state, leader, { kind: 'shrink', isr: kept }, effects);
 }

@@ -9,7 +9,7 @@
 import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
-import type { Effect } from './effects.ts';
+import { type Effect, emitEvent } from './effects.ts';
 import { becomeFollower, resetLog, truncateLog } from './follower.ts';
 import type { ManifestClaimed, ReportRequested } from './inputs.ts';
 import { adoptCommitted, advance, becomeLeader, stepDown } from './leader.ts';
@@ -105,7 +105,7 @@ export function onManifestClaimed(
   if (log.logEndOffset > log.logStartOffset)
     return truncateLog(state, { to: log.logStartOffset, keepCopy: true }, effects);
   const offsets = { leaderEpoch, logStart: log.logStartOffset, uploadedEnd: uploaded.endOffset };
-  effects.push({ kind: 'event', event: { event: 'log-restarted-from-bucket', ...offsets } });
+  emitEvent(effects, { event: 'log-restarted-from-bucket', ...offsets });
   resetLog(state, uploaded.endOffset, effects);
 }
 
@@ -133,7 +133,7 @@ function takeRole(state: PartitionState, metadata: PartitionMetadata, effects: E
   // that this log lacks, so leading again could assign one offset to two records.
   state.role = { kind: 'electing', epoch };
   effects.push({ kind: 'resign', leaderEpoch: epoch });
-  effects.push({ kind: 'event', event: { event: 'may-not-lead', leaderEpoch: epoch } });
+  emitEvent(effects, { event: 'may-not-lead', leaderEpoch: epoch });
 }
 
 function enterElection(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): void {
@@ -143,14 +143,11 @@ function enterElection(state: PartitionState, epoch: LeaderEpoch, effects: Effec
   leaveRole(state, effects);
   state.role = { kind: 'electing', epoch, electionReportLimit: limit };
   sendElectionReport(state, epoch, effects);
-  effects.push({
-    kind: 'event',
-    event: {
-      event: 'electing',
-      leaderEpoch: epoch,
-      verifiedEpoch: state.verifiedEpoch,
-      storedEnd: reportedEnd(state),
-    },
+  emitEvent(effects, {
+    event: 'electing',
+    leaderEpoch: epoch,
+    verifiedEpoch: state.verifiedEpoch,
+    storedEnd: reportedEnd(state),
   });
 }
 

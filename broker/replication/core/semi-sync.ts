@@ -13,7 +13,7 @@
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import type { Effect } from './effects.ts';
+import { type Effect, emitEvent } from './effects.ts';
 import { countCopies } from './metadata.ts';
 import type { Leader, PartitionState } from './state.ts';
 import { countedEnd } from './watermark.ts';
@@ -88,7 +88,7 @@ export function maybeRecover(
   const until = semiSync.fallbackUntil;
   if (until === undefined || (end < until && !isHeldWithoutSet(state, leader, until))) return;
   semiSync.fallbackUntil = undefined;
-  effects.push({ kind: 'event', event: { event: 'semi-sync-recovered' } });
+  emitEvent(effects, { event: 'semi-sync-recovered' });
 }
 
 /**

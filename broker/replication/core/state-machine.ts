@@ -16,6 +16,7 @@ import type { EpochHistory } from '../../storage/core/epoch-history.ts';
 import type { Effect } from './effects.ts';
 import { onLeaderReachable, onOpenResponse, onReplicated, onStreamClosed } from './follower.ts';
 import type { Input } from './inputs.ts';
+import { assertStep } from './invariants.ts';
 import { onLeaseChanged, onProposalResolved, onTimer } from './leader.ts';
 import { onTransferCancelled, onTransferRequested } from './leadership-transfer.ts';
 import {
@@ -92,8 +93,14 @@ export function createPartition(start: PartitionStart): PartitionState {
  * rejects produce requests, open requests and leadership.
  */
 export function step(state: PartitionState, input: Input, effects: Effect[]): void {
+  const { role, highWatermark } = state;
+  dispatch(state, input, effects);
+  assertStep(state, role, highWatermark);
+}
+
+function dispatch(state: PartitionState, input: Input, effects: Effect[]): void {
   if (state.role.kind === 'stopped') {
-    if (input.kind === 'produce') rejectProduce(input.token, effects);
+    if (input.kind === 'produce') onProduce(state, input, effects);
     if (input.kind === 'follower-opened') onFollowerOpened(state, input, effects);
     if (input.kind === 'metadata' && state.role.reason === 'log-failed')
       onMetadataAfterFailure(state, input.metadata, effects);
@@ -145,12 +152,4 @@ export function step(state: PartitionState, input: Input, effects: Effect[]): vo
     case 'stop':
       return onStop(state, effects);
   }
-}
-
-function rejectProduce(token: number, effects: Effect[]): void {
-  effects.push({
-    kind: 'reply',
-    token,
-    result: { kind: 'failed', code: 'NOT_LEADER', outcome: 'not-written' },
-  });
 }

@@ -19,7 +19,7 @@ import type {
 import type { EpochStart } from '../../storage/core/epoch-history.ts';
 import type { IsrProposal } from './effects.ts';
 import type { RequestToken } from './inputs.ts';
-import type { PartitionMetadata } from './metadata.ts';
+import type { CommittedIsr, PartitionMetadata } from './metadata.ts';
 
 export interface PartitionState {
   readonly self: NodeId;
@@ -166,14 +166,6 @@ export interface LagSample {
   readonly end: Offset;
   readonly servedMs: number;
   readonly nowMs: number;
-}
-
-/** The committed ISR and semi-sync set, with the partition epoch used for compare-and-set. */
-export interface CommittedIsr {
-  readonly partitionEpoch: PartitionEpoch;
-  readonly isr: readonly NodeId[];
-  readonly semiSyncMembers: readonly NodeId[];
-  readonly semiSyncReplicas: number;
 }
 
 /** The one proposal whose outcome is not known yet. */

@@ -5,11 +5,13 @@
  * Invariant: each request is completed exactly once. A failure is never `not-written`, because the
  * batch is in the log and a later leader may have it (guarantee A5).
  */
+
 import type { ErrorCode } from '../../../proto/model/errors.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { epochAt } from '../../storage/core/epoch-history.ts';
-import type { Effect } from './effects.ts';
+import { type Effect, emitEvent } from './effects.ts';
 import { maybeRecover, semiSyncEnd } from './semi-sync.ts';
 import type { Leader, PartitionState, Waiter } from './state.ts';
 
@@ -41,7 +43,10 @@ export function acknowledge(
 ): void {
   const { token, baseOffset, endOffset, isDuplicate } = waiter;
   const leader = state.role;
-  if (leader.kind !== 'leader') return;
+  invariant(
+    leader.kind === 'leader' && leader.epoch >= (state.metadata?.leaderEpoch ?? 0),
+    'only the leader of the latest known epoch acknowledges',
+  );
   const { epochs } = state.log;
   const receipt = {
     baseOffset,
@@ -81,6 +86,11 @@ function completeSemiSync(state: PartitionState, leader: Leader, effects: Effect
   const { waiting, semiSync } = leader;
   const end = semiSyncEnd(state, leader);
   const acknowledgedEnd = acknowledgeBelow(state, waiting.semiSync, end, effects);
+  invariant(
+    acknowledgedEnd === 0 ||
+      (leader.committed.semiSyncMembers.length > 0 && !leader.pending?.mayClose),
+    'a semi-sync write is acknowledged only while the set is committed and stays open',
+  );
   // Only records that were actually acknowledged constrain the semi-sync set.
   if (acknowledgedEnd > semiSync.acknowledgedEnd) semiSync.acknowledgedEnd = acknowledgedEnd;
   maybeRecover(state, leader, end, effects);
@@ -142,7 +152,7 @@ function fallBackIfOverdue(state: PartitionState, leader: Leader, effects: Effec
   if (semiSync.fallbackUntil === undefined) {
     semiSync.fallbackUntil = state.log.logEndOffset;
     const holders = storedBy(state, state.log.storedEnd);
-    effects.push({ kind: 'event', event: { event: 'semi-sync-degraded', storedBy: holders } });
+    emitEvent(effects, { event: 'semi-sync-degraded', storedBy: holders });
   }
   acknowledgeFallback(state, leader, effects);
 }

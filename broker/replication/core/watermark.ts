@@ -12,14 +12,13 @@
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
-import { countCopies } from './metadata.ts';
+import { isBelowMinIsr } from './metadata.ts';
 import type { Leader, PartitionState } from './state.ts';
 
 /** Moves a leader's watermark as far as the reports allow. */
 export function advanceWatermark(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { committed, pending } = leader;
-  const minIsr = state.metadata?.settings.minInsyncReplicas ?? 1;
-  if (countCopies(state.metadata, committed.isr) < minIsr) return;
+  if (isBelowMinIsr(state, leader)) return;
   let lowest: Offset | undefined;
   for (const node of pending?.maximalIsr ?? committed.isr) {
     const end = countedEnd(state, leader, node);

@@ -21,16 +21,17 @@ import { limits } from '../../../proto/model/limits/limits.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import { joinChunks } from '../../../proto/model/primitives/buffer-retention.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import type {
-  LinkCloseReason,
-  LinkStream,
-  LinkStreamHandlers,
-} from '../../../proto/runtime/link.ts';
+import type { LinkStream, LinkStreamHandlers } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import { oncePerTick, outputStages } from '../../../proto/runtime/tick.ts';
 import { decodeProducers } from '../../storage/log-metadata.ts';
-import type { OpenResponse, OpenStream, Report } from '../core/effects.ts';
+import {
+  type OpenResponse,
+  type OpenStream,
+  openRejections,
+  type Report,
+} from '../core/effects.ts';
 import type { Replica } from '../replica.ts';
 
 export interface ReplicaReceiverOptions {
@@ -40,7 +41,7 @@ export interface ReplicaReceiverOptions {
   openLink(handlers: LinkStreamHandlers): LinkStream;
   /** Called when the leader responds to an open request with anything but a rejection. */
   onOpenAccepted(): void;
-  onClosed(receiver: ReplicaReceiver, reason: LinkCloseReason): void;
+  onClosed(): void;
 }
 
 interface ReceiverSlot {
@@ -57,7 +58,6 @@ interface ReceiverSlot {
 const maxReportDelayMs = 10;
 
 export class ReplicaReceiver {
-  readonly leader: NodeId;
   readonly #options: ReplicaReceiverOptions;
   readonly #link: LinkStream;
   readonly #slots = new Map<number, ReceiverSlot>();
@@ -74,13 +74,12 @@ export class ReplicaReceiver {
 
   constructor(options: ReplicaReceiverOptions) {
     this.#options = options;
-    this.leader = options.leader;
     this.#checkSoon = oncePerTick(outputStages(options.clock), () =>
       this.#isDue ? this.#flush() : this.#scheduleDelayed(),
     );
     this.#link = options.openLink({
       onFrame: (header, payload) => this.#onFrame(header, payload),
-      onClose: (reason) => this.#onClose(reason),
+      onClose: () => this.#onClose(),
     });
   }
 
@@ -89,13 +88,7 @@ export class ReplicaReceiver {
     let slot = this.#byReplica.get(replica);
     if (slot === undefined) {
       const number = this.#nextSlot++;
-      slot = {
-        number,
-        replica,
-        start: undefined,
-        stream: effect.stream,
-        reportedStoredEnd: 'none',
-      };
+      slot = { number, replica, start: undefined, stream: 0, reportedStoredEnd: 'none' };
       this.#slots.set(slot.number, slot);
       this.#byReplica.set(replica, slot);
     }
@@ -149,7 +142,7 @@ export class ReplicaReceiver {
 
   close(): void {
     this.#link.close();
-    this.#onClose('local');
+    this.#onClose();
   }
 
   #schedule(): void {
@@ -282,20 +275,17 @@ export class ReplicaReceiver {
     this.#options.logger.error(
       'leader-frame-rejected',
       'Received invalid data from a leader; reopening the replication stream.',
-      {
-        leader: this.leader,
-        message,
-      },
+      { leader: this.#options.leader, message },
     );
     this.close();
   }
 
-  #onClose(reason: LinkCloseReason): void {
+  #onClose(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     for (const slot of this.#slots.values())
       slot.replica.step({ kind: 'stream-closed', stream: slot.stream });
-    this.#options.onClosed(this, reason);
+    this.#options.onClosed();
   }
 }
 
@@ -376,20 +366,13 @@ function decodeOpenResponse({
     case 'reset':
       return { kind: 'reset', logStartOffset: response.value.logStart };
     case 'refused': {
-      const code = rejectionCodes.find((known) => known === response.value);
+      const code = openRejections.find((known) => known === response.value);
       return code === undefined ? undefined : { kind: 'rejected', code };
     }
     case undefined:
       return undefined;
   }
 }
-
-const rejectionCodes = [
-  'FENCED_LEADER_EPOCH',
-  'UNKNOWN_LEADER_EPOCH',
-  'NOT_LEADER',
-  'STALE_BROKER_EPOCH',
-] as const;
 
 /**
  * Splits at the entry limit. Closes go last, so a slot opened and closed in one tick ends closed.

@@ -198,7 +198,6 @@ export class FeedSlot implements LogSubscriber {
     this.stop();
     const { replica, brokerEpoch, stream } = this;
     const { follower } = this.#feed;
-
     replica.subscribers.remove(this);
     replica.step({ kind: 'follower-closed', follower, brokerEpoch, stream, nowMs, hasLeft });
   }

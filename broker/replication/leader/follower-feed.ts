@@ -310,17 +310,9 @@ class FeedFrame {
   /** Released once the frame has been sent. */
   readonly #reads: LogRead[] = [];
   readonly #payload: Buffer[] = [];
-  #freeBytes: number = limits.maxCoalescedBytes;
-  #fetchedBytes = 0;
-
-  get freeBytes(): number {
-    return this.#freeBytes;
-  }
-
+  freeBytes: number = limits.maxCoalescedBytes;
   /** The payload bytes that were read from disk. */
-  get fetchedBytes(): number {
-    return this.#fetchedBytes;
-  }
+  fetchedBytes = 0;
 
   get isEmpty(): boolean {
     return this.#entries === 0;
@@ -331,7 +323,7 @@ class FeedFrame {
   }
 
   get isFull(): boolean {
-    return this.#freeBytes <= 0 || this.#entries >= limits.maxLinkFrameEntries;
+    return this.freeBytes <= 0 || this.#entries >= limits.maxLinkFrameEntries;
   }
 
   get #entries(): number {
@@ -347,8 +339,8 @@ class FeedFrame {
     this.#batches.push(entry);
     this.#reads.push(read);
     for (const buffer of read.buffers) this.#payload.push(buffer);
-    this.#freeBytes -= read.bytes;
-    if (isFromDisk) this.#fetchedBytes += read.bytes;
+    this.freeBytes -= read.bytes;
+    if (isFromDisk) this.fetchedBytes += read.bytes;
   }
 
   addWatermark(entry: SlotWatermark): void {
@@ -386,14 +378,11 @@ function rejectedOpen(slot: number, stream: number, leaderEpoch: LeaderEpoch): W
 function encodeOpenResponse(response: OpenResponse, slot: FeedSlot): WireOpenResponse['result'] {
   switch (response.kind) {
     case 'start': {
-      const { epochStart, highWatermark, from, logStartOffset } = response;
+      const { epochStart, highWatermark, from, logStartOffset: logStart } = response;
       const producers = slot.producersBelow(from);
       // The first batch would end the follower's only chance to get them, so it has to ask again.
       if (producers === 'loading') return { kind: 'refused', value: 'NOT_LEADER' };
-      return {
-        kind: 'start',
-        value: { epochStart, highWatermark, from, logStart: logStartOffset, producers },
-      };
+      return { kind: 'start', value: { epochStart, highWatermark, from, logStart, producers } };
     }
     case 'diverged':
       return { kind: 'diverging', value: { epoch: response.epoch, endOffset: response.endOffset } };

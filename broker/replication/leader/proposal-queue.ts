@@ -49,7 +49,7 @@ interface PendingProposal {
   readonly replica: Replica;
   readonly wire: PartitionProposal;
   /** Undefined for resignations and leadership transfers, whose outcome arrives as metadata. */
-  readonly proposal: number | undefined;
+  readonly proposal?: number;
 }
 
 export class ProposalQueue {

@@ -40,6 +40,7 @@ export class CompactionDeadlines {
     if (!this.mayBeOverdue(log, dirtyFrom)) return false;
     const segments = await log.files.load();
     const { active } = segments;
+    const { metadata } = log;
     const first = segments.floor(dirtyFrom) ?? active;
     const known = this.#dirtySince.get(log);
     const atMs =
@@ -49,10 +50,7 @@ export class CompactionDeadlines {
     if (first === active || this.#isOverdue(log, await this.#firstArrival(log, segments, active))) {
       this.#lastRoll.set(log, { offset: log.logEndOffset, atMs: this.#context.expiryTime() });
       await log.rewriter.roll();
-    } else if (
-      !log.metadata.isActive &&
-      log.metadata.checkpointEnd.segmentBase < active.baseOffset
-    ) {
+    } else if (!metadata.isActive && metadata.checkpointEnd.segmentBase < active.baseOffset) {
       // The last roll could not create its file, and no checkpoint completes it for an idle log.
       await log.rewriter.roll();
     }

@@ -195,10 +195,8 @@ class Compaction {
     if (kind === 'partial') this.#progress.unfinished.add(log);
     if (kind === 'done' || kind === 'nothing-due') this.#progress.unfinished.delete(log);
     // A file truncated during the scan looks corrupt too. The next pass will find real corruption.
-    if (
-      kind === 'damaged' &&
-      (log.truncation.isRunning || log.files.generation !== this.#generation)
-    ) {
+    const wasTruncated = log.truncation.isRunning || log.files.generation !== this.#generation;
+    if (kind === 'damaged' && wasTruncated) {
       kind = 'changed';
       this.#damage = undefined;
     }

@@ -34,16 +34,16 @@ interface StableFile extends SegmentFile {
   readonly endOffset: Offset;
 }
 
+/** False for an empty log. Most logs of a node may be empty, and these cost no I/O. */
+export function mayScrub(log: PartitionLog): boolean {
+  return log.logEndOffset !== log.logStartOffset;
+}
+
 export class LogScrubber {
   readonly #context: LogContext;
 
   constructor(context: LogContext) {
     this.#context = context;
-  }
-
-  /** False for an empty log. Most logs of a node may be empty, and these cost no I/O. */
-  mayScrub(log: PartitionLog): boolean {
-    return log.logEndOffset !== log.logStartOffset;
   }
 
   /**
@@ -62,7 +62,7 @@ export class LogScrubber {
       last = damage ?? last;
       if (damage !== undefined) onDamage?.(damage);
     };
-    if (!this.mayScrub(log)) return { bytes, damage: undefined };
+    if (!mayScrub(log)) return { bytes, damage: undefined };
     // The scan ends at the checkpoint end, which can stay put for days in a log that is written slowly.
     if (path !== undefined || log.files.unflushedBytes > 0) await log.checkpoints.flush();
     const files = await this.#listFiles(log);

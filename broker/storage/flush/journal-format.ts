@@ -115,11 +115,7 @@ function encodeVectored(
 const encodedKeys = new WeakMap<TopicIdPartition, Buffer>();
 
 function encodeKeyCached(key: TopicIdPartition): Buffer {
-  const known = encodedKeys.get(key);
-  if (known !== undefined) return known;
-  const encoded = encodeLogKey(key);
-  encodedKeys.set(key, encoded);
-  return encoded;
+  return encodedKeys.getOrInsertComputed(key, encodeLogKey);
 }
 
 /** Returns undefined if the bytes do not start with a plausible block header. */

@@ -41,6 +41,8 @@ interface NewSegment {
   bytes: number;
 }
 
+const noWrite = (): Promise<void> => Promise.resolve();
+
 /** One view of a log's files. Its changes are refused once the log has been truncated or compacted. */
 export class LogRepair {
   readonly log: PartitionLog;
@@ -129,10 +131,7 @@ export class LogRepair {
 
   /** Has a log that failed try its files again. */
   reload(): Promise<boolean> {
-    return this.log.rewriter.changeFiles({
-      isWanted: () => this.isCurrent,
-      apply: () => Promise.resolve(),
-    });
+    return this.log.rewriter.changeFiles({ isWanted: () => this.isCurrent, apply: noWrite });
   }
 
   /** Seals the active segment, so that it can be replaced while appends continue. */
@@ -141,10 +140,7 @@ export class LogRepair {
     return log.rewriter.changeFiles({
       isWanted: () => this.isCurrent,
       seals: true,
-      apply: () =>
-        this.#changeFile(segmentPath(log, log.metadata.checkpointEnd.offset), () =>
-          Promise.resolve(),
-        ),
+      apply: () => this.#changeFile(segmentPath(log, log.metadata.checkpointEnd.offset), noWrite),
     });
   }
 
@@ -234,13 +230,13 @@ export class LogRepair {
   /** Changes a file, which may have to be created, and makes it durable. */
   async #changeFile(path: string, write: (file: FileHandle) => Promise<void>): Promise<void> {
     const { fs, folders, watchdog, onFatal, repairWrites } = this.#context;
-    if ((await fs.stat(this.log.files.folder)) === undefined)
-      await folders.make(this.log.files.folder);
+    const { folder } = this.log.files;
+    if ((await fs.stat(folder)) === undefined) await folders.make(folder);
     await repairWrites.run(async () => {
       const file = await fs.open(path, 'create');
       try {
         await write(file);
-        const flushes = [file.sync(), fs.syncDirectory(this.log.files.folder), folders.flush()];
+        const flushes = [file.sync(), fs.syncDirectory(folder), folders.flush()];
         await watchdog.watch(Promise.all(flushes)).catch((error: unknown) => {
           onFatal(error); // Rule failed-flush-is-fatal.
           throw error;

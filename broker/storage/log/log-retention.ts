@@ -4,13 +4,12 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { minOffset, type Offset, offset } from '../../../proto/model/offset.ts';
 import { trimEpochs } from '../core/epoch-history.ts';
 import { type QueueHold, retentionStart } from '../core/log-policies.ts';
-import type { LogContext } from '../log-context.ts';
 import { LogChanges } from '../log-store.ts';
 import { sumBytes } from '../segment/segment.ts';
 import { describeForRetention } from '../segment/segment-lookup.ts';
 import type { SegmentSet } from '../segment/segment-set.ts';
 import type { LogCheckpoints, StatefulLog } from './log-checkpoints.ts';
-import type { LogWriter } from './log-writer.ts';
+import { LogPart } from './log-part.ts';
 
 interface Log extends StatefulLog {
   readonly checkpoints: LogCheckpoints;
@@ -23,18 +22,9 @@ interface QueuedDeletion {
   readonly number: number;
 }
 
-export class LogRetention {
-  readonly #context: LogContext;
-  readonly #log: Log;
-  readonly #writer: LogWriter;
+export class LogRetention extends LogPart<Log> {
   /** The latest deletion, until it starts. */
   #queued: QueuedDeletion | undefined;
-
-  constructor(context: LogContext, log: Log, writer: LogWriter) {
-    this.#context = context;
-    this.#log = log;
-    this.#writer = writer;
-  }
 
   /**
    * Durably raises the log start offset to `to`, which must not exceed the high watermark, and
@@ -44,7 +34,7 @@ export class LogRetention {
    * pile up ahead of truncations and checkpoints, and keep running through a pause (rule join-isr-when-caught-up).
    */
   async deleteRecords(to: Offset): Promise<Offset> {
-    const { metadata, operations } = this.#log;
+    const { metadata, operations } = this.log;
     // This request may be rejected, and must not fail others with it.
     if (to > metadata.highWatermark) return operations.run(() => this.#deleteBelow(to));
     const wasAlreadyDeleted = to <= metadata.logStartOffset;
@@ -67,16 +57,16 @@ export class LogRetention {
    * Returns the log start offset.
    */
   apply(uploadedEnd = 0, hold?: QueueHold): Promise<Offset> {
-    const { metadata, files, transactions, operations } = this.#log;
+    const { metadata, files, transactions, operations } = this.log;
     return operations.run(async () => {
-      const nowMs = this.#context.expiryTime();
+      const nowMs = this.context.expiryTime();
       const { config } = metadata;
       files.markUsed();
       const segments = await files.load();
       const start = retentionStart(config, {
         // A queue can read a tiered log's records from the bucket.
         hold: config.isTiered ? undefined : hold,
-        segments: await describeForRetention(this.#context.fs, segments, config.retentionMs, nowMs),
+        segments: await describeForRetention(this.context.fs, segments, config.retentionMs, nowMs),
         highWatermark: Math.min(
           transactions.lastStableOffset ?? metadata.logStartOffset,
           config.isTiered ? uploadedEnd : Infinity,
@@ -92,7 +82,7 @@ export class LogRetention {
   }
 
   #queueDeletion(to: Offset): QueuedDeletion {
-    const { operations } = this.#log;
+    const { operations } = this.log;
     const done = operations.run(() => {
       if (this.#queued === deletion) this.#queued = undefined;
       return this.#deleteBelow(deletion.to);
@@ -102,7 +92,7 @@ export class LogRetention {
   }
 
   async #deleteBelow(to: Offset): Promise<Offset> {
-    const { metadata, files, operations } = this.#log;
+    const { metadata, files, operations } = this.log;
     const { highWatermark } = metadata;
     if (to > highWatermark) {
       const message = `cannot delete records up to offset ${to}, above the high watermark ${highWatermark}`;
@@ -114,7 +104,7 @@ export class LogRetention {
       return metadata.logStartOffset;
     }
     await this.#advanceCheckpointEnd(to);
-    const written = this.#writer.writtenEnd;
+    const written = this.writer.writtenEnd;
     if (to > written) {
       // Delete at least the written records, which may free enough space for the rest.
       await this.#deleteBelow(written);
@@ -127,13 +117,13 @@ export class LogRetention {
 
   /** Recovery must never start in a deleted segment, so checkpoint up to `to` if it is written. */
   async #advanceCheckpointEnd(to: Offset): Promise<void> {
-    const { metadata, checkpoints } = this.#log;
+    const { metadata, checkpoints } = this.log;
     const checkpoint = () => checkpoints.takeInOperation({ minUnflushedBytes: 0 });
     if (metadata.checkpointEnd.offset <= to) await checkpoint();
     // Writes that were blocked by a full disk may have completed during that flush.
-    if (metadata.checkpointEnd.offset < to && to <= this.#writer.writtenEnd) await checkpoint();
+    if (metadata.checkpointEnd.offset < to && to <= this.writer.writtenEnd) await checkpoint();
     // After a fatal error, the checkpoints above did nothing.
-    if (this.#context.fatalError() !== undefined)
+    if (this.context.fatalError() !== undefined)
       throw new HighwaterError(
         'STORAGE_ERROR',
         'cannot delete records after a fatal storage error',
@@ -141,10 +131,10 @@ export class LogRetention {
   }
 
   async #advanceLogStart(to: Offset): Promise<void> {
-    const { key, metadata, files, transactions } = this.#log;
+    const { key, metadata, files, transactions } = this.log;
     const segments = await files.load();
     // Only sealed segments can be deleted.
-    if (to === segments.active.endOffset) await this.#writer.roll(segments);
+    if (to === segments.active.endOffset) await this.writer.roll(segments);
     // A segment that ends at the checkpoint end may be deleted, so point at the next one instead.
     files.moveCheckpointEndToNextSegment(segments);
     // Keep the current active segment even if it is sealed in the meantime: recovery starts in it,
@@ -153,7 +143,7 @@ export class LogRetention {
     const deleted = segments.sealed().filter(({ endOffset }) => endOffset <= removeTo);
     const changes = await this.#snapshotProducersBelow(segments, deleted.at(-1)?.endOffset ?? 0);
     const bytes = sumBytes(deleted);
-    this.#context.store.subtractCleanBytes(changes, key, bytes);
+    this.context.store.subtractCleanBytes(changes, key, bytes);
     metadata.logStartOffset = to;
     transactions.removeAbortsBelow(changes, to);
     metadata.epochs = trimEpochs(metadata.epochs, to);
@@ -171,9 +161,9 @@ export class LogRetention {
    * between `end` and the high watermark, where ordinary truncation cannot invalidate it.
    */
   async #snapshotProducersBelow(segments: SegmentSet, end: number): Promise<LogChanges> {
-    const { key, metadata, producers } = this.#log;
+    const { key, metadata, producers } = this.log;
     const changes = new LogChanges();
-    if (this.#context.store.latestSnapshotEnd(key, metadata.highWatermark) >= end) return changes;
+    if (this.context.store.latestSnapshotEnd(key, metadata.highWatermark) >= end) return changes;
     const state = await producers.replay(segments, end);
     state.transactions?.onHighWatermark(end);
     return changes.producers(key, state.snapshot(end), 0);

@@ -7,7 +7,6 @@
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
-
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { ProducerState } from '../core/producer-state.ts';
 import {
@@ -41,7 +40,6 @@ const noTransactions = new TransactionIndex();
 export class LogTransactions {
   readonly #store: LogStore;
   readonly #log: TransactionalLog;
-
   #index: TransactionIndex | undefined;
   /** Counts the occasions on which aborts were forgotten, because their batches were removed. */
   #removals = 0;

@@ -8,13 +8,12 @@ import { minOffset, type Offset, offset } from '../../../proto/model/offset.ts';
 import { truncateEpochs } from '../core/epoch-history.ts';
 import { noProducers } from '../core/packed-producers.ts';
 import { FileSystemError } from '../disk/file-system.ts';
-import type { LogContext } from '../log-context.ts';
 import { LogChanges } from '../log-store.ts';
 import { type LogBounds, trimFiles } from '../segment/segment-files.ts';
 import { findPosition } from '../segment/segment-lookup.ts';
 import type { StatefulLog } from './log-checkpoints.ts';
 import { ignoreDamagedLog } from './log-files.ts';
-import type { LogWriter } from './log-writer.ts';
+import { LogPart } from './log-part.ts';
 
 /** A write failed, and the accepted batches at or above `logEndOffset` were discarded. */
 export interface LogFailure {
@@ -27,24 +26,14 @@ interface Log extends StatefulLog {
   readonly listener: { onFailure(failure: LogFailure): void } | undefined;
 }
 
-export class LogTruncation {
-  readonly #context: LogContext;
-  readonly #log: Log;
-  readonly #writer: LogWriter;
+export class LogTruncation extends LogPart<Log> {
   /** Records below this offset were already in the log when the node started. */
-  #recoveredEnd: Offset;
+  #recoveredEnd = this.writer.logEndOffset;
   #pending = 0;
   #pendingResets = 0;
   #isRunning = false;
   /** Memory does not match the files yet. This outlasts a truncation that fails. */
   #hasFailedWrite = false;
-
-  constructor(context: LogContext, log: Log, writer: LogWriter) {
-    this.#context = context;
-    this.#log = log;
-    this.#writer = writer;
-    this.#recoveredEnd = writer.logEndOffset;
-  }
 
   /** True from a call of `truncateTo` or `resetTo` until it has finished. */
   get isPending(): boolean {
@@ -68,7 +57,7 @@ export class LogTruncation {
    */
   truncateTo(to: Offset, { keepCopy }: { readonly keepCopy: boolean }): Promise<Offset> {
     return this.#run(async () => {
-      const { metadata, logEndOffset } = this.#log;
+      const { metadata, logEndOffset } = this.log;
       const { highWatermark } = metadata;
       if (to < highWatermark && !keepCopy) {
         const message = `cannot truncate the log to offset ${to}, below its high watermark ${highWatermark}`;
@@ -76,24 +65,24 @@ export class LogTruncation {
       }
       // Do not wait for batches that are about to be discarded. On a full disk they would block the
       // operations that free space.
-      await this.#writer.waitForWritten(keepCopy ? logEndOffset : minOffset(to, logEndOffset));
-      return this.#writer.exclusive(() => this.#truncate(to, keepCopy));
+      await this.writer.waitForWritten(keepCopy ? logEndOffset : minOffset(to, logEndOffset));
+      return this.writer.exclusive(() => this.#truncate(to, keepCopy));
     });
   }
 
   /** Discards all records and restarts the log, empty, at `start` (rule retention-and-resets). */
   resetTo(start: Offset): Promise<void> {
     this.#pendingResets++;
-    const reset = this.#run(() => this.#writer.exclusive(() => this.#reset(start)));
+    const reset = this.#run(() => this.writer.exclusive(() => this.#reset(start)));
     return reset.finally(() => this.#pendingResets--);
   }
 
   #run<Result>(truncate: () => Promise<Result>): Promise<Result> {
     this.#pending++;
-    return this.#log.operations.run(async () => {
+    return this.log.operations.run(async () => {
       this.#isRunning = true;
       try {
-        return await this.#log.files.rewrite(truncate);
+        return await this.log.files.rewrite(truncate);
       } finally {
         this.#isRunning = this.#hasFailedWrite;
         this.#pending--;
@@ -102,11 +91,11 @@ export class LogTruncation {
   }
 
   async #truncate(to: Offset, keepCopy: boolean): Promise<Offset> {
-    const { handles, indexes, store, tailQuarantine } = this.#context;
-    const { key, metadata, files, producers, transactions, logEndOffset } = this.#log;
+    const { handles, indexes, store, tailQuarantine } = this.context;
+    const { key, metadata, files, producers, transactions, logEndOffset } = this.log;
     const target = offset(Math.max(metadata.logStartOffset, Math.min(to, logEndOffset)));
     const segments = await files.loadForTruncation(target);
-    await this.#writer.flushFiles();
+    await this.writer.flushFiles();
     const isDamaged = metadata.damage !== undefined;
     const start = metadata.logStartOffset;
     // Damage below the target is repaired first. Truncating there would discard intact batches.
@@ -142,9 +131,9 @@ export class LogTruncation {
   }
 
   async #reset(start: Offset): Promise<void> {
-    const { key, metadata, files, producers, transactions } = this.#log;
+    const { key, metadata, files, producers, transactions } = this.log;
     const segments = await files.loadForTruncation('all');
-    await this.#writer.flushFiles();
+    await this.writer.flushFiles();
     await this.#prepare();
 
     metadata.epochs = [];
@@ -160,25 +149,25 @@ export class LogTruncation {
       .segmentSizes(key, { from: 0 })
       .producers(key, empty, start);
     transactions.removeAbortsBelow(changes, start);
-    this.#context.store.truncateCleanerCheckpoint(changes, key, 0);
+    this.context.store.truncateCleanerCheckpoint(changes, key, 0);
     await this.#commit({ removeTo: start, end }, changes);
 
     segments.restart(end);
     files.replace(segments);
-    await this.#context.indexes.remove(key);
+    await this.context.indexes.remove(key);
     producers.adopt(undefined);
-    this.#writer.tail.clear();
+    this.writer.tail.clear();
     this.#resumeAt(start);
   }
 
   /** Call before changing the metadata, or a half-updated version of it would be saved. */
   async #prepare(): Promise<void> {
-    const { fs } = this.#context;
-    const { folder } = this.#log.files;
+    const { fs } = this.context;
+    const { folder } = this.log.files;
     // A crashed process may have deleted files of an idle log without syncing the folder. Recovery
     // skips idle logs, so a power loss could still bring those files back.
     if ((await fs.stat(folder)) !== undefined) await fs.syncDirectory(folder);
-    await this.#log.metadata.markActive();
+    await this.log.metadata.markActive();
   }
 
   /**
@@ -186,8 +175,8 @@ export class LogTruncation {
    * interrupted truncation, which is safe to repeat as nothing is appended meanwhile (rule truncation-is-crash-safe).
    */
   async #commit(bounds: LogBounds, changes: LogChanges): Promise<void> {
-    const { fs, handles, journal, onFatal } = this.#context;
-    const { metadata, files, integrity } = this.#log;
+    const { fs, handles, journal, onFatal } = this.context;
+    const { metadata, files, integrity } = this.log;
     integrity.origin = undefined;
     this.#recoveredEnd = minOffset(this.#recoveredEnd, bounds.end.offset);
     metadata.verifiedEnd = offset(0);
@@ -208,14 +197,14 @@ export class LogTruncation {
 
   /** Resets the in-memory state to match files that end, fully flushed, at `end`. */
   #resumeAt(end: Offset): void {
-    const { files, integrity } = this.#log;
+    const { files, integrity } = this.log;
     files.invalidateReader();
     files.generation++;
     integrity.damagedRanges = integrity.damagedRanges.filter(
       ({ segment }) => segment.endOffset <= end,
     );
     this.#hasFailedWrite = false;
-    this.#writer.resumeAt(end);
+    this.writer.resumeAt(end);
   }
 
   /**
@@ -223,12 +212,12 @@ export class LogTruncation {
    * be temporary. Any other I/O error is fatal to the node (rules failed-flush-is-fatal and disk-reserve).
    */
   onWriteFailed(error: unknown, end: Offset): void {
-    const { metadata, files, producers, operations } = this.#log;
+    const { metadata, files, producers, operations } = this.log;
     const code = failureCode(error);
-    if (code === 'DISK_FULL') this.#context.space.onNoSpaceError();
-    if (code === 'STORAGE_ERROR') this.#context.onFatal(error);
+    if (code === 'DISK_FULL') this.context.space.onNoSpaceError();
+    if (code === 'STORAGE_ERROR') this.context.onFatal(error);
 
-    this.#writer.discardAbove(end);
+    this.writer.discardAbove(end);
     // A follower's high watermark can cover batches that were accepted but never written.
     metadata.highWatermark = minOffset(metadata.highWatermark, end);
     metadata.epochs = truncateEpochs(metadata.epochs, offset(end + 1));
@@ -236,31 +225,31 @@ export class LogTruncation {
     this.#isRunning = true;
     this.#hasFailedWrite = true;
     const { generation } = files;
-    operations.run(() => this.#recover(code, end, generation)).catch(this.#context.onFatal);
-    this.#log.listener?.onFailure({ code, logEndOffset: end, cause: error });
+    operations.run(() => this.#recover(code, end, generation)).catch(this.context.onFatal);
+    this.log.listener?.onFailure({ code, logEndOffset: end, cause: error });
   }
 
   async #recover(code: LogFailure['code'], end: Offset, generation: number): Promise<void> {
-    const { metadata, files, operations } = this.#log;
+    const { metadata, files, operations } = this.log;
     // A truncation queued earlier has already resynchronized memory, possibly below `end`.
     if (files.generation !== generation || operations.isClosed) return;
     // The files do not match the metadata. A truncation fixes that, or recovery at the next startup.
     if (code === 'CORRUPT_LOG') return metadata.markActive();
     // Nothing is flushed after a fatal error, so resuming would count unflushed bytes as stored.
     if (code === 'STORAGE_ERROR') return;
-    await this.#writer.exclusive(() => this.resumeAfterFailure(end));
+    await this.writer.exclusive(() => this.resumeAfterFailure(end));
   }
 
   /** Accepts appends again, if a write had failed. Requires exclusive access to the writer. */
   async resumeAfterFailure(end: Offset): Promise<void> {
     if (!this.#hasFailedWrite) return;
-    const { metadata, files, producers } = this.#log;
+    const { metadata, files, producers } = this.log;
     const segments = await files.load();
-    await this.#writer.flushFiles();
+    await this.writer.flushFiles();
     // A journal block whose write failed may still be intact, and redoing it would overwrite
     // newer batches. Everything is now flushed in place, so fence off all existing blocks.
     metadata.checkpointEnd = segments.end;
-    metadata.journalFence = this.#context.journal.nextSequence;
+    metadata.journalFence = this.context.journal.nextSequence;
     await metadata.save();
     producers.adopt(await producers.replay(segments, end).catch(ignoreDamagedLog));
     this.#resumeAt(end);

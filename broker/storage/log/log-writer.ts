@@ -17,7 +17,6 @@ import type { FlushShare } from '../core/flush-plan.ts';
 import { FileSystemError } from '../disk/file-system.ts';
 import type { FlushTarget, JournalShare } from '../flush/flush-scheduler.ts';
 import { UnflushedFiles } from '../flush/unflushed-files.ts';
-
 import type { LogContext } from '../log-context.ts';
 import type { ActiveSegment, LogBatch, WriteGroup } from '../segment/segment.ts';
 import type { SegmentSet } from '../segment/segment-set.ts';

@@ -11,6 +11,7 @@
  * 3. A leader appends a configuration only after it has committed an entry in its own term. Until
  *    then, an earlier leader's change may still be undecided.
  */
+import { invariant } from '../../../proto/model/invariant.ts';
 import { logIndex } from '../../../proto/model/offset.ts';
 import type { RequestId, VoterChange } from './inputs.ts';
 import { createProgress } from './progress.ts';
@@ -150,7 +151,12 @@ function beginChange(ctx: StepContext, id: RequestId, change: VoterChange): void
 }
 
 function appendConfiguration(ctx: StepContext, pending: PendingChange): void {
-  const { voters } = latestConfiguration(ctx.state);
+  const { voters, index } = latestConfiguration(ctx.state);
+  const settledAt = Math.max(index, leaderState(ctx)?.termStart ?? Infinity);
+  invariant(
+    settledAt <= ctx.state.commitIndex,
+    'voters change only after earlier changes are decided',
+  );
   const { change } = pending;
   const id = change.kind === 'add' ? change.voter.id : change.id;
   const others = voters.filter((voter) => voter.id !== id);

@@ -47,6 +47,10 @@ export function patchLeader(ctx: StepContext, change: Partial<LeaderRole>): void
 export function setProgress(ctx: StepContext, id: VoterId, progress: Progress): void {
   const role = leaderState(ctx);
   invariant(role !== undefined, 'follower progress must be read only on the Raft leader');
+  invariant(
+    progress.mode === 'snapshot' || progress.match < progress.next,
+    'next lies beyond match',
+  );
   patchLeader(ctx, { progress: new Map(role.progress).set(id, progress) });
 }
 

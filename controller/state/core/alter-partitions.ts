@@ -11,6 +11,7 @@
  * 4. k, the semi-sync replica count that elections rely on, rises only with a `settle` proposal.
  */
 
+import type { PartitionProposal } from '../../../proto/generated/highwater/peer/v1/control.ts';
 import { isServing, mayJoinIsr, partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
@@ -21,9 +22,9 @@ import {
   sameMembers,
   type TopicId,
 } from '../../../proto/model/ids.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
 import {
   type BrokerEpoch,
-  type LeaderEpoch,
   type PartitionEpoch,
   partitionEpoch,
 } from '../../../proto/model/offset.ts';
@@ -137,26 +138,6 @@ function toResult(
     semiSyncMembers: state?.semiSyncMembers ?? [],
     semiSyncReplicas: state?.semiSyncReplicas ?? 0,
   };
-}
-
-export interface PartitionProposal {
-  readonly topicId: TopicId;
-  readonly partition: PartitionNumber;
-  readonly leaderEpoch: LeaderEpoch;
-  readonly partitionEpoch: PartitionEpoch;
-  readonly isr: readonly { readonly nodeId: NodeId; readonly brokerEpoch: BrokerEpoch }[];
-  readonly semiSync: 'unspecified' | 'open' | 'settle' | 'close';
-  readonly semiSyncReplicas: number;
-  /**
-   * Completes a transfer: this replica has stored everything and the leader has stopped appending.
-   */
-  readonly transferredTo?: NodeId | undefined;
-  /** The leader yields to this replica, because its followers cannot reach it (rule isolated-leader-yields). */
-  readonly offeredTo?: NodeId | undefined;
-  /** The leader can no longer lead in this epoch. */
-  readonly resigns: boolean;
-  readonly reason: string;
-  readonly details: ReadonlyMap<string, string>;
 }
 
 type ProposalVerdict =
@@ -312,6 +293,14 @@ function acceptIsrChange(hosted: HostedPartition, proposal: PartitionProposal): 
   const sets = withIsr(partition, isr);
   const semiSync = semiSyncAfter(partition, sets.semiSyncMembers, proposal);
   const state = nextState(topic, partition, { ...sets, ...semiSync });
+  const mayRelax = proposal.semiSync === 'settle' || proposal.semiSync === 'close';
+  const isKept = without(partition.semiSyncMembers, state.semiSyncMembers).length === 0;
+  const isRaised =
+    partition.semiSyncMembers.length > 0 && state.semiSyncReplicas > partition.semiSyncReplicas;
+  invariant(
+    mayRelax || (isKept && !isRaised),
+    'elections consult fewer replicas only after settling',
+  );
   return {
     kind: 'accepted',
     state,

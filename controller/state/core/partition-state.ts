@@ -8,6 +8,8 @@
  * 2. A replica that leaves an ISR below min ISR moves to the ELR, unless it is suspect
  *    (rules elr-below-min-isr and mark-suspects-first).
  * 3. Leaving the ISR does not remove a semi-sync member. The leader must settle the set first.
+ *
+ * Every record is also validated when it is applied. A decision that fails either check commits nothing.
  */
 
 import { partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
@@ -19,6 +21,7 @@ import {
   record,
 } from '../../../proto/metadata/records.ts';
 import type { NodeId, TopicId } from '../../../proto/model/ids.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
 import { leaderEpoch, partitionEpoch } from '../../../proto/model/offset.ts';
 
 /**
@@ -35,7 +38,8 @@ export function nextState(
     ...change,
   };
   next.partitionEpoch = partitionEpoch(state.partitionEpoch + 1);
-  if (next.isr.length >= partitionMinIsr(topic, next)) {
+  const hasMinIsr = next.isr.length >= partitionMinIsr(topic, next);
+  if (hasMinIsr) {
     next.elr = noNodes;
     next.lastKnownElr = noNodes;
   }
@@ -53,6 +57,14 @@ export function nextState(
   if (leader !== undefined && successor !== undefined && !next.isr.includes(successor)) {
     next.successor = undefined;
   }
+  // Only an election, which compares the logs, may give up a replica that has every committed record.
+  const isElection = state.leader === undefined && leader !== undefined;
+  const isRemembered = (node: NodeId): boolean =>
+    next.elr.includes(node) || next.suspects.includes(node) || !next.replicas.includes(node);
+  invariant(
+    isElection || hasMinIsr || without(state.isr, next.isr).every(isRemembered),
+    'a replica that leaves an ISR below min ISR enters the ELR, unless it is suspect',
+  );
   return next;
 }
 

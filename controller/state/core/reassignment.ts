@@ -14,7 +14,11 @@
  *    (rule one-replica-per-machine). An outgoing replica may share a machine with its replacement.
  */
 
-import { needsOutgoingReplicas, targetReplicas } from '../../../proto/metadata/eligibility.ts';
+import {
+  needsOutgoingReplicas,
+  partitionMinIsr,
+  targetReplicas,
+} from '../../../proto/metadata/eligibility.ts';
 import {
   defaultReplicationFactor,
   type HostedPartition,
@@ -25,6 +29,7 @@ import { countMachines, mayHostReplica } from '../../../proto/metadata/machines.
 import { rackPairs } from '../../../proto/metadata/racks.ts';
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
 import { type NodeId, type PartitionNumber, sameMembers } from '../../../proto/model/ids.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits/limits.ts';
 import { explicitTopicSetting } from '../../../proto/model/settings/topic-settings.ts';
 import {
@@ -137,6 +142,10 @@ export function advanceReassignment(
   for (;;) {
     const next = nextStep(image, { topic, partition: state }, avoided);
     if (next === undefined) return { records, events };
+    invariant(
+      next.isr.length >= Math.min(state.isr.length, partitionMinIsr(topic, next)),
+      'a reassignment never shrinks the ISR below min ISR',
+    );
     events.push(
       reassignmentEvent(
         { topic, partition: state },

@@ -25,8 +25,12 @@ import { AuditLog } from '../../../broker/security/audit-log.ts';
 import { openAuthenticator } from '../../../broker/security/authenticator.ts';
 import { tokenAuthenticator } from '../../../broker/security/token-authenticator.ts';
 import { emptyImage, type MetadataImage } from '../../../proto/metadata/image.ts';
-import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
+import { type NodeId, nodeId, type TopicId } from '../../../proto/model/ids.ts';
 import { type Revision, type Term, term } from '../../../proto/model/offset.ts';
+import {
+  readTopicSettings,
+  type TopicSettings,
+} from '../../../proto/model/settings/topic-settings.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import type { RpcRegistry } from '../../../proto/runtime/rpc.ts';
@@ -104,13 +108,25 @@ export function fakePartitions(find: HostedPartitions['find']): HostedPartitions
   return { find, replica: () => undefined, leaderHint: () => ({}) };
 }
 
+export function hostedTopic(
+  topicId: TopicId,
+  name: string,
+  settings: Partial<TopicSettings> = {},
+): HostedTopic {
+  return {
+    topicId,
+    name,
+    settings: { ...readTopicSettings(new Map()), maxMessageBytes: 2 ** 20, ...settings },
+  };
+}
+
 /** Resolves every partition to the same replica. */
 export function singlePartition(
   replica: Partition,
-  overrides: Partial<HostedTopic> = {},
+  settings: Partial<TopicSettings> = {},
 ): HostedPartitions {
-  const defaults = { topicId: replica.topicId, name: 'orders', maxBatchBytes: 2 ** 20 };
-  const find = () => ({ kind: 'hosted', topic: { ...defaults, ...overrides }, replica }) as const;
+  const find = () =>
+    ({ kind: 'hosted', topic: hostedTopic(replica.topicId, 'orders', settings), replica }) as const;
   return { ...fakePartitions(find), replica: () => replica };
 }
 

@@ -8,7 +8,7 @@ import { nodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.
 import { limits } from '../../../proto/model/limits/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import type { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
-import { apiFixture, singlePartition } from './api-fixture.ts';
+import { apiFixture, fakePartitions, hostedTopic } from './api-fixture.ts';
 
 describe('partition lookup', () => {
   it('truncates an oversized topic name in the error message', () => {
@@ -43,8 +43,9 @@ describe('internal topics', () => {
   });
 
   it('rejects a produce to __groups', async () => {
-    const topic = { name: groupsTopic, topicId: noTopicId };
-    rpc = apiFixture({ partitions: singlePartition({} as never, topic) });
+    const topic = hostedTopic(noTopicId, groupsTopic);
+    const find = () => ({ kind: 'hosted', topic, replica: {} as never }) as const;
+    rpc = apiFixture({ partitions: fakePartitions(find) });
     const channel = await rpc.start();
     const records = [{ key: Buffer.from('k'), value: Buffer.from('v'), headers: [] }];
     const target = { topicId: '' as TopicId, topic: groupsTopic, partition: partitionNumber(0) };

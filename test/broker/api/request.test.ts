@@ -11,7 +11,13 @@ import { GrpcFixture } from '../../proto/rpc/grpc/grpc-fixture.ts';
 import { SlowWork } from '../../proto/rpc/grpc/slow-work.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { startLeader } from '../replication/support/leader-fixture.ts';
-import { FakeMetadata, fakePartitions, serveApi, singlePartition } from './api-fixture.ts';
+import {
+  FakeMetadata,
+  fakePartitions,
+  hostedTopic,
+  serveApi,
+  singlePartition,
+} from './api-fixture.ts';
 import { topicsWithData } from './fetch/fetch-fixture.ts';
 
 const callers = 20;
@@ -56,7 +62,7 @@ async function fetchNode() {
   const rpc = new GrpcFixture({ clock: work.clock });
   const { driver, produce, commit } = await startLeader();
   const { topicId, partition } = driver;
-  const topic = { topicId, name: 'orders', maxBatchBytes: 2 ** 20 };
+  const topic = hostedTopic(topicId, 'orders');
   const seen = { waiting: 0 };
   const partitions = fakePartitions(() => {
     seen.waiting++;

@@ -115,7 +115,7 @@ describe('LogMaintenance', () => {
     expect(lines.filter(({ event }) => event.startsWith('disk'))).toMatchObject([
       { event: 'disk-full', fields: { reserveBytes } },
     ]);
-    expect(maintenance.space.isOutOfSpace).toBe(true);
+    expect(world.directory.space.isOutOfSpace).toBe(true);
     for (const at of [0, 1]) expect(world.log(at).logStartOffset).toBeGreaterThan(5);
 
     world.disk.capacityBytes = 2 ** 40;
@@ -124,7 +124,7 @@ describe('LogMaintenance', () => {
     expect(lines.filter(({ event }) => event.startsWith('disk')).at(-1)?.event).toBe(
       'disk-space-available',
     );
-    expect(maintenance.space.isOutOfSpace).toBe(false);
+    expect(world.directory.space.isOutOfSpace).toBe(false);
   });
 
   it('logs a full disk only once while free space hovers around the limit', async () => {
@@ -199,7 +199,7 @@ describe('LogMaintenance', () => {
     expect(rejections.slice(1)).not.toContain('DISK_FULL');
     const logged = () => lines.filter(({ event }) => event.startsWith('disk'));
     expect(logged()).toMatchObject([{ event: 'disk-full' }]);
-    expect(maintenance.space.isFullDespiteFreeBytes).toBe(true);
+    expect(world.directory.space.isFullDespiteFreeBytes).toBe(true);
     await world.settle(15_000);
     maintenance.stop();
     expect(logged().at(-1)?.event).toBe('disk-space-available');

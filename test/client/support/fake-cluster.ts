@@ -509,8 +509,8 @@ class FakeBroker {
         if (injected !== undefined) throw new HighwaterError(injected, injected);
         if (partition.leader !== this.id) throw new HighwaterError('NOT_LEADER', 'not here');
         const maxBatchBytes = Number(topic.config.get('max.message.bytes') ?? limits.maxBatchBytes);
-        const rules = { maxBatchBytes };
-        const checked = checkProducedBatch(bytes, { at: 0, end: bytes.length }, rules);
+
+        const checked = checkProducedBatch(bytes, maxBatchBytes);
         if (checked.kind === 'error') throw new HighwaterError(checked.code, checked.reason);
         const tooFarAhead = checkTimestamps(
           { ...checked, minTimestamp: Infinity },

@@ -1,6 +1,5 @@
 import {
   decideAlterPartitions,
-  type PartitionProposal,
   type ProposalResult,
 } from '../../../controller/state/core/alter-partitions.ts';
 import {
@@ -30,6 +29,7 @@ import {
   type CreateTopic,
   decideCreateTopic,
 } from '../../../controller/state/core/topics/topics.ts';
+import type { PartitionProposal } from '../../../proto/generated/highwater/peer/v1/control.ts';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import {
   emptyImage,

@@ -33,16 +33,15 @@ function modify(change: (batch: Buffer) => void): Buffer {
 }
 
 function check(batch: Buffer, maxBatchBytes = 1_048_576): unknown {
-  return checkProducedBatch(batch, { at: 0, end: batch.length }, { maxBatchBytes });
+  return checkProducedBatch(batch, maxBatchBytes);
 }
 
 describe('checkProducedBatch', () => {
   it('accepts a batch in the middle of a larger buffer', () => {
     const frame = Buffer.concat([Buffer.alloc(9, 0xff), validBatch, Buffer.alloc(9, 0xff)]);
-    const span = { at: 9, end: 9 + validBatch.length };
-    expect(checkProducedBatch(frame, span, { maxBatchBytes: 1_000_000 })).toMatchObject({
+    const view = frame.subarray(9, 9 + validBatch.length);
+    expect(checkProducedBatch(view, 1_000_000)).toMatchObject({
       kind: 'batch',
-      at: 9,
       recordCount: 5,
     });
   });

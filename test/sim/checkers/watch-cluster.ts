@@ -3,6 +3,7 @@ import { topicId } from '../../../proto/model/ids.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import type { ClusterSwarm } from '../cluster/swarm.ts';
 import { BoundsChecker } from './bounds.ts';
+import { checkCoreState } from './core-state.ts';
 import { DegradationChecker } from './degradation.ts';
 import { LogDeletionChecker } from './deletions.ts';
 import {
@@ -84,6 +85,7 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ClientCh
     cluster,
     (self) => [
       ...(swarm.unclean === undefined ? [] : [losses]),
+      { changed: ({ replica }) => checkCoreState(replica.driver.state) },
       new SingleLeaderChecker(world),
       new WatermarkChecker(self, (...replica) => metadata.wasMovedAfter(...replica), losses),
       new MaximalIsrChecker(partitions),

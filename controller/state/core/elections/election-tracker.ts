@@ -6,6 +6,7 @@
  * to every controller until the election ends, so a new active controller soon has them all. Grace
  * periods only wait for better reports. They never replace a required one.
  */
+import type { PartitionElectionReport } from '../../../../proto/generated/highwater/peer/v1/control.ts';
 import type { ImageDelta, PartitionChange } from '../../../../proto/metadata/delta.ts';
 import {
   isStaying,
@@ -28,7 +29,7 @@ import {
   partitionKey,
   type TopicId,
 } from '../../../../proto/model/ids.ts';
-import type { BrokerEpoch, LeaderEpoch, Offset } from '../../../../proto/model/offset.ts';
+import type { BrokerEpoch, LeaderEpoch } from '../../../../proto/model/offset.ts';
 import { type Decided, decided, type EventDraft } from '../decision.ts';
 import { formatPartition, nextState, without } from '../partition-state.ts';
 import { advanceReassignment } from '../reassignment.ts';
@@ -108,20 +109,6 @@ export interface OpenElection {
   loggedWaitingFor: string | undefined;
 }
 
-/** An election report as a broker sends it. */
-export interface PartitionReport {
-  readonly topicId: TopicId;
-  readonly partition: PartitionNumber;
-  readonly leaderEpoch: LeaderEpoch;
-  readonly verifiedEpoch: LeaderEpoch;
-  readonly storedEnd: Offset;
-  readonly suspect: boolean;
-  readonly repairing?: boolean | undefined;
-  readonly lastEpoch?: LeaderEpoch | undefined;
-  readonly lastEpochStart?: Offset | undefined;
-  readonly logStart: Offset;
-}
-
 export function createElectionTracker(
   graceMs: number,
   avoided: AvoidedBrokers = noAvoidedBrokers,
@@ -179,7 +166,7 @@ export function recordReports(
   elections: ElectionTracker,
   image: Pick<MetadataImage, 'brokers'>,
   from: { readonly nodeId: NodeId; readonly brokerEpoch: BrokerEpoch },
-  reports: readonly PartitionReport[],
+  reports: readonly PartitionElectionReport[],
 ): OpenElection[] {
   const { nodeId, brokerEpoch } = from;
   // Ignore an earlier incarnation, whose storage may since have been lost (rule broker-epochs-increase).

@@ -15,8 +15,10 @@
  * knowing. Each level tolerates a number of such losses (min ISR − 1, or k − 1), so the election
  * waits for enough replicas that at least one of them must still hold every acknowledged record.
  */
+
 import { predatesUncleanElection } from '../../../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
+import { invariant } from '../../../../proto/model/invariant.ts';
 import type { BrokerEpoch, LeaderEpoch, Offset } from '../../../../proto/model/offset.ts';
 import { union, without } from '../partition-state.ts';
 
@@ -126,12 +128,8 @@ function electableReports(
   election: ElectionInput,
   trusted: readonly ElectionReport[],
 ): readonly ElectionReport[] {
-  const { isr, elr, semiSyncMembers, hasStaleSets } = election;
-  const members = trusted.filter(
-    ({ nodeId }) =>
-      isr.includes(nodeId) || elr.includes(nodeId) || semiSyncMembers.includes(nodeId),
-  );
-  if (hasStaleSets || members.length === 0) return trusted;
+  const members = trusted.filter((report) => isMember(election, report));
+  if (election.hasStaleSets || members.length === 0) return trusted;
   const deletedTo = Math.min(...members.map(({ logStart }) => logStart));
   return trusted.filter(({ logStart }) => logStart >= deletedTo);
 }
@@ -265,6 +263,12 @@ function elect(
     return { kind: 'waiting', lacksEligible: true, lacksSemiSync: false, waitingFor: election.isr };
   }
   const { nodeId: leader, brokerEpoch } = winner;
+  const isBetter = (report: ElectionReport): boolean =>
+    isMember(election, report) && compareReports(report, winner) > 0;
+  invariant(
+    isUnclean || (!isSuspect(election, winner) && !trustedReports(election).some(isBetter)),
+    'a clean winner is trusted, and no member has reported a better log',
+  );
   const outdated = replicasBeforeUncleanEpoch(election);
   // After an unclean election, no other replica is known to match the winner.
   const isr = isUnclean ? [leader] : union(without(election.isr, outdated), [leader]);
@@ -307,4 +311,11 @@ function uncleanVerdict(election: ElectionInput): ElectionVerdict | undefined {
 
 function isSuspect(election: ElectionInput, report: ElectionReport): boolean {
   return report.isSuspect || election.suspects.includes(report.nodeId);
+}
+
+function isMember(
+  { isr, elr, semiSyncMembers }: ElectionInput,
+  { nodeId }: ElectionReport,
+): boolean {
+  return isr.includes(nodeId) || elr.includes(nodeId) || semiSyncMembers.includes(nodeId);
 }

@@ -13,7 +13,13 @@ import { offset } from '../../../../proto/model/offset.ts';
 import { noPeers } from '../../../support/no-peers.ts';
 import { hang, onOperation } from '../../../support/runtime/disk-faults.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';
-import { type ApiOverrides, apiFixture, fakePartitions, singlePartition } from '../api-fixture.ts';
+import {
+  type ApiOverrides,
+  apiFixture,
+  fakePartitions,
+  hostedTopic,
+  singlePartition,
+} from '../api-fixture.ts';
 
 export const count = 12;
 export const topicIdAt = (at: number): TopicId =>
@@ -55,7 +61,11 @@ export async function serveFetch(
     const details = { revision: 123_456, leader: 2, leaderEpoch: 12, address };
     if (replica === undefined)
       return { kind: 'failed', failure: createFailure('LEADER_NOT_AVAILABLE', { details }) };
-    return { kind: 'hosted', topic: { topicId: id, name: id, maxBatchBytes }, replica };
+    return {
+      kind: 'hosted',
+      topic: hostedTopic(id, id, { maxMessageBytes: maxBatchBytes }),
+      replica,
+    };
   });
   const traffic = new TrafficStats();
   const rpc = apiFixture({ ...overrides, partitions, traffic });
@@ -106,7 +116,7 @@ export function createReader(
 ): PartitionReader {
   const { topicId, partition } = replica;
   return new PartitionReader(
-    { kind: 'hosted', topic: { topicId, name: 'orders', maxBatchBytes: 2 ** 20 }, replica },
+    { kind: 'hosted', topic: hostedTopic(topicId, 'orders'), replica },
     { topicId, topic: '', partition, offset: offset(0), maxBytes: 0, ...read },
     'session',
     { partitions: singlePartition(replica), prover: undefined as never },

@@ -22,7 +22,7 @@ describe('produce retries', () => {
     const { world, driver } = await startLeader();
     const rpc = new MemoryRpcFixture();
     const traffic = new TrafficStats();
-    const settings = { maxBatchBytes: 10_000 };
+    const settings = { maxMessageBytes: 10_000 };
     serveApi(rpc.server, rpc.serverClock, {
       partitions: singlePartition(driver, settings),
       traffic,
@@ -48,7 +48,7 @@ describe('produce retries', () => {
       driver,
       traffic,
       send,
-      limit: (bytes: number) => void (settings.maxBatchBytes = bytes),
+      limit: (bytes: number) => void (settings.maxMessageBytes = bytes),
     };
   }
 

@@ -13,15 +13,20 @@ describe('ProduceSession backpressure', () => {
   }, async () => {
     const rpc = new MemoryRpcFixture();
     let accepted = 0;
-    const topic = { topicId: '' as TopicId, name: 'orders', maxBatchBytes: 2 ** 21 };
+    const topic = { maxMessageBytes: 2 ** 21 };
     // This replica accepts batches and never acknowledges them.
-    const replica = { logEndOffset: 0, produce: () => accepted++ };
+    const replica = {
+      topicId: '',
+      logEndOffset: 0,
+      log: { producers: { check: () => ({ kind: 'fresh' }) } },
+      produce: () => accepted++,
+    };
     serveApi(rpc.server, rpc.serverClock, { partitions: singlePartition(replica as never, topic) });
     const channel = await rpc.start();
     const stream = channel.stream(produceService.produceStream, { onMessage() {}, onClose() {} });
     const value = Buffer.alloc(500_000);
     const records = [{ value, headers: [] }];
-    const write = { topicId: topic.topicId, topic: 'orders', partition: partitionNumber(0) };
+    const write = { topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(0) };
     for (let requestId = 1; requestId <= 100; requestId++) {
       stream.send({
         ...{ requestId, acks: 'all', timeoutMs: 0, batches: [] },

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { Effect } from '../../../../broker/replication/core/effects.ts';
 import type { PartitionStart } from '../../../../broker/replication/core/state-machine.ts';
 import { recoveryEpochJump } from '../../../../proto/metadata/quorum-recovery.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
@@ -8,6 +9,7 @@ import {
   committed,
   diverged,
   effectsOfKind,
+  events,
   follower,
   metadata,
   nodes,
@@ -17,6 +19,8 @@ import {
   started,
   stored,
 } from './builders.ts';
+
+const halts = (effects: Effect[]) => events(effects).filter(({ event }) => event === 'halted');
 
 describe('follower connecting to its leader', () => {
   it('truncates on divergence and reopens once the truncation is durable', () => {
@@ -45,7 +49,7 @@ describe('follower connecting to its leader', () => {
   it('halts rather than truncate below its high watermark', () => {
     const state = follower(5, 4);
     const effects = diverged(state, 1, 3);
-    expect(effectsOfKind(effects, 'halt')).toHaveLength(1);
+    expect(halts(effects)).toHaveLength(1);
     expect(effectsOfKind(effects, 'truncate')).toEqual([]);
     expect(state.role).toMatchObject({ kind: 'stopped', reason: 'halted' });
   });
@@ -71,7 +75,7 @@ describe('follower connecting to its leader', () => {
     expect(effectsOfKind(diverged(state, undefined, 3), 'reset')).toMatchObject([{ to: 3 }]);
     expect(state.log).toMatchObject({ logStartOffset: 3, logEndOffset: 3 });
     const halted = follower(5, 4);
-    expect(effectsOfKind(diverged(halted, undefined, 3), 'halt')).toHaveLength(1);
+    expect(halts(diverged(halted, undefined, 3))).toHaveLength(1);
   });
 
   it('warns about a discarded log only if it predates an unclean election', () => {
@@ -226,12 +230,12 @@ describe('follower truncation and recovery', () => {
 
   it('halts rather than truncate records committed after the last unclean election', () => {
     const state = afterUnclean({ verifiedEpoch: leaderEpoch(2) });
-    expect(effectsOfKind(diverged(state, 1, 3), 'halt')).toHaveLength(1);
+    expect(halts(diverged(state, 1, 3))).toHaveLength(1);
   });
 
   it('halts rather than lower the start offset of a compacted log that matched a leader since the unclean election', () => {
     const state = afterUnclean({ verifiedEpoch: leaderEpoch(2), logStartOffset: offset(4) }, true);
-    expect(effectsOfKind(diverged(state, 1, 3), 'halt')).toMatchObject([{ truncateTo: 3 }]);
+    expect(halts(diverged(state, 1, 3))).toMatchObject([{ truncateTo: 3 }]);
   });
 
   it('empties a compacted log that diverges below its high watermark, but not one that diverges at it', () => {

@@ -100,9 +100,9 @@ export function onBecameLeader(world: World, broker: TestBroker): void {
  */
 export function onTruncation(world: World, node: NodeId, effect: TruncationEffect): void {
   const isOverBudget = world.options.isOverBudget === true;
-  if (effect.kind === 'halt' && !isOverBudget) {
+  if (effect.kind === 'event' && effect.event.event === 'halted' && !isOverBudget) {
     throw new Violation(
-      `rule committed-records-stay: node ${node} would truncate to ${effect.truncateTo}, below its watermark`,
+      `rule committed-records-stay: node ${node} would truncate to ${effect.event.truncateTo}, below its watermark`,
     );
   }
   if (effect.kind === 'truncate' && effect.keepCopy) {
@@ -112,7 +112,7 @@ export function onTruncation(world: World, node: NodeId, effect: TruncationEffec
   }
 }
 
-type TruncationEffect = Extract<Effect, { kind: 'halt' | 'truncate' }>;
+type TruncationEffect = Extract<Effect, { kind: 'event' | 'truncate' }>;
 
 /** Runs after every action. */
 export function checkWorld(world: World): void {

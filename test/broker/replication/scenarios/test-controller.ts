@@ -11,10 +11,7 @@ import type {
 import type { ProposalOutcome } from '../../../../broker/replication/core/inputs.ts';
 import type { PartitionMetadata } from '../../../../broker/replication/core/metadata.ts';
 import { partitionMetadata } from '../../../../broker/replication/partition-metadata.ts';
-import {
-  decideAlterPartitions,
-  type PartitionProposal,
-} from '../../../../controller/state/core/alter-partitions.ts';
+import { decideAlterPartitions } from '../../../../controller/state/core/alter-partitions.ts';
 import { fence as decideFence } from '../../../../controller/state/core/brokers/fencing.ts';
 import { decideHeartbeat } from '../../../../controller/state/core/brokers/heartbeat.ts';
 import { decideRegistration } from '../../../../controller/state/core/brokers/registration.ts';
@@ -34,6 +31,7 @@ import {
   type MaintenanceState,
   trackImage,
 } from '../../../../controller/state/core/maintenance.ts';
+import type { PartitionProposal } from '../../../../proto/generated/highwater/peer/v1/control.ts';
 import { deltaBetween } from '../../../../proto/metadata/delta.ts';
 import type { HostedPartition, MetadataImage } from '../../../../proto/metadata/image.ts';
 import { record } from '../../../../proto/metadata/records.ts';

@@ -12,6 +12,7 @@ import type { SequenceVerdict } from '../../../../broker/storage/core/producer-s
 import type { Acks } from '../../../../proto/model/acks.ts';
 import { type NodeId, nodeId } from '../../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../../proto/model/offset.ts';
+import { checkCoreState } from '../../../sim/checkers/core-state.ts';
 import { onAck, onBecameLeader, onTruncation, onWatermark } from './checks.ts';
 import { type Controller, createController, currentMetadata, register } from './test-controller.ts';
 import { Violation } from './violation.ts';
@@ -54,6 +55,7 @@ export function feed(world: World, node: NodeId, input: Input, payload?: TestRec
   if (!broker.isUp) return;
   const effects: Effect[] = [];
   step(broker.core, input, effects);
+  checkCoreState(broker.core);
   for (const effect of effects) run(world, broker, effect, payload);
 }
 
@@ -213,9 +215,8 @@ function run(world: World, broker: TestBroker, effect: Effect, payload?: TestRec
       return;
     case 'watermark':
       return onWatermark(world, broker);
-    case 'halt':
-      return onTruncation(world, node, effect);
     case 'event':
+      onTruncation(world, node, effect);
       world.trace?.push(`${node}: ${JSON.stringify(effect.event)}`);
       if (effect.event.event === 'became-leader') onBecameLeader(world, broker);
       return;

@@ -38,10 +38,8 @@ export async function startLeader(
     const encoded = batch({ baseOffset: 0, count, payload, timestamp });
     const message = Buffer.alloc(encoded.length + padding);
     const bytes = message.subarray(0, encoded.copy(message));
-    const span = { at: 0, end: bytes.length };
-    const header = checkProducedBatch(bytes, span, {
-      maxBatchBytes: 2 ** 22,
-    });
+
+    const header = checkProducedBatch(bytes, 2 ** 22);
     if (header.kind === 'error') throw new Error(header.reason);
     const options = { acks: 'leader', deadlineMs: 60_000, expectedOffset: undefined } as const;
     driver.produce(

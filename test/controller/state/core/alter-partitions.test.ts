@@ -1,11 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import {
-  decideAlterPartitions,
-  type PartitionProposal,
-} from '../../../../controller/state/core/alter-partitions.ts';
+import { decideAlterPartitions } from '../../../../controller/state/core/alter-partitions.ts';
 import { decided } from '../../../../controller/state/core/decision.ts';
 import { successorGraceMs } from '../../../../controller/state/core/elections/election-tracker.ts';
 import { decideAlterTopic } from '../../../../controller/state/core/topics/topics.ts';
+import type { PartitionProposal } from '../../../../proto/generated/highwater/peer/v1/control.ts';
 import { record } from '../../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber, storageId, topicId } from '../../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';

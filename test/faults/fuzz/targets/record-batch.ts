@@ -47,7 +47,7 @@ export const compressedBatchTarget: FuzzTarget = {
   check: checkBatchInvariants,
 };
 
-const rules = { maxBatchBytes: 1_048_576 };
+const maxBatchBytes = 1_048_576;
 
 /** Fixes the batch length and checksum, so that a mutation reaches the record parser. */
 export function repairBatch(input: Buffer): Buffer {
@@ -72,7 +72,7 @@ function readPadded(input: Buffer, filler: number): unknown[] {
   const padded = Buffer.alloc(input.length + 64, filler);
   padded.set(input, 32);
   const end = 32 + input.length;
-  const outcome: unknown[] = [checkProducedBatch(padded, { at: 32, end }, rules)];
+  const outcome: unknown[] = [checkProducedBatch(padded.subarray(32, end), maxBatchBytes)];
   const header = nextBatch(padded, 32, end);
   outcome.push(header);
   if (header.kind !== 'batch') return outcome;

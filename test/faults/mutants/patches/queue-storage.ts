@@ -9,8 +9,8 @@ export const queueStorageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/replica-retention.ts',
-        find: 'deletableEnd, this.queueHold',
-        replace: "deletableEnd, state.role.kind === 'leader' ? this.queueHold : undefined",
+        find: 'deletableEnd, this.queueHold()',
+        replace: "deletableEnd, state.role.kind === 'leader' ? this.queueHold() : undefined",
       },
     ],
   },
@@ -81,7 +81,7 @@ export const queueStorageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/api/produce/batch-validator.ts',
-        find: 'checkDelay(inspection, topic, nowMs) ??',
+        find: 'checkDelay(inspection, settings, nowMs) ??',
         replace: '',
       },
     ],

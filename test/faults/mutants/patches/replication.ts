@@ -197,7 +197,7 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/watermark.ts',
-        find: 'if (countCopies(state.metadata, committed.isr) < minIsr) return;',
+        find: 'if (isBelowMinIsr(state, leader)) return;',
         replace: '',
       },
     ],
@@ -293,7 +293,7 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/produce.ts',
-        find: 'awaitAcks(state, produce, range, effects);',
+        find: 'awaitAcks(state, leader, produce, range, effects);',
         replace:
           'return acknowledge(state, { token, ...range, isDuplicate: true }, false, effects);',
       },
@@ -318,8 +318,8 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/produce.ts',
-        find: 'countCopies(state.metadata, leader.committed.isr) < minIsr',
-        replace: 'false',
+        find: "if (acks === 'all' && isBelowMinIsr(state, leader)) return 'NOT_ENOUGH_REPLICAS';",
+        replace: '',
       },
     ],
   },

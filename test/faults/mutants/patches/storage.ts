@@ -75,7 +75,7 @@ export const storageMutants: readonly Mutant[] = [
       {
         file: 'broker/storage/log/log-retention.ts',
         find: 'Math.min(transactions.lastStableOffset ?? metadata.logStartOffset',
-        replace: 'Math.min(this.#log.logEndOffset',
+        replace: 'Math.min(this.log.logEndOffset',
       },
       {
         file: 'broker/storage/log/log-retention.ts',
@@ -343,7 +343,7 @@ export const storageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/storage/log/log-checkpoints.ts',
-        find: 'metadata.markIdle(); this.#writer.detach();',
+        find: 'metadata.markIdle(); this.writer.detach();',
         replace: 'metadata.markIdle();',
       },
     ],
@@ -465,8 +465,8 @@ export const storageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/storage/log/log-checkpoints.ts',
-        find: 'const snapshot = state?.snapshot(this.#log.logEndOffset);',
-        replace: '$& if (state) memory.onSaved(state, key, this.#log.logEndOffset);',
+        find: 'const snapshot = state?.snapshot(this.log.logEndOffset);',
+        replace: '$& if (state) memory.onSaved(state, key, this.log.logEndOffset);',
       },
     ],
   },
@@ -489,7 +489,7 @@ export const storageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/storage/log/log-retention.ts',
-        find: 'this.#context.store.latestSnapshotEnd(key, metadata.highWatermark) >= end',
+        find: 'this.context.store.latestSnapshotEnd(key, metadata.highWatermark) >= end',
         replace: 'true',
       },
     ],
