@@ -23,6 +23,14 @@ export interface Patch {
   readonly replace: string;
 }
 
+/**
+ * Turns off the assertions of one file. Use it where they would stop the bug before it does harm, because
+ * the mutant is there to show that the harness notices that harm by itself.
+ */
+export function withoutAssertions(file: string): Patch {
+  return { file, find: 'import { invariant } from', replace: 'const invariant = () => {}; import' };
+}
+
 const comment = /\/\/.*|\/\*[\s\S]*?\*\//;
 const stringLiteral = /'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*"|`(?:[^`\\]|\\.)*`/;
 const wordOrSymbol = /[\w$#]+|\S/;

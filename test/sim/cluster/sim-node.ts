@@ -211,6 +211,9 @@ function createTraceLogger(world: World, node: number, clock: VirtualClock): Log
     world.note(`n${node} ${event} ${JSON.stringify(fields, jsonReplacer)}`);
     world.reach(event);
     for (const listener of world.logListeners) listener(event, fields);
+    // The controller survives a failed assertion in a decision, but the run must not.
+    if (event === 'decision-not-committed' && 'code' in fields && fields.code === 'INTERNAL')
+      world.fail('no-defect', `node ${node}: ${JSON.stringify(fields)}`);
     if (reason !== undefined) world.reach(`${event} ${reason}`);
   };
   const logger: Logger = {

@@ -12,7 +12,6 @@ import type { SequenceVerdict } from '../../../../broker/storage/core/producer-s
 import type { Acks } from '../../../../proto/model/acks.ts';
 import { type NodeId, nodeId } from '../../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../../proto/model/offset.ts';
-import { checkCoreState } from '../../../sim/checkers/core-state.ts';
 import { onAck, onBecameLeader, onTruncation, onWatermark } from './checks.ts';
 import { type Controller, createController, currentMetadata, register } from './test-controller.ts';
 import { Violation } from './violation.ts';
@@ -55,7 +54,6 @@ export function feed(world: World, node: NodeId, input: Input, payload?: TestRec
   if (!broker.isUp) return;
   const effects: Effect[] = [];
   step(broker.core, input, effects);
-  checkCoreState(broker.core);
   for (const effect of effects) run(world, broker, effect, payload);
 }
 

@@ -1,5 +1,5 @@
 /** Mutants of controller decisions: ISR changes, fencing, registration and reassignment. */
-import type { Mutant } from '../patch.ts';
+import { type Mutant, withoutAssertions } from '../patch.ts';
 
 export const controllerMutants: readonly Mutant[] = [
   {
@@ -84,6 +84,7 @@ export const controllerMutants: readonly Mutant[] = [
     rule: 'elr-below-min-isr',
     breaks: 'A replica that leaves the ISR below min ISR does not enter the ELR.',
     patches: [
+      withoutAssertions('controller/state/core/partition-state.ts'),
       {
         file: 'controller/state/core/partition-state.ts',
         find: 'removed = without(state.isr, isr)',
@@ -204,6 +205,7 @@ export const controllerMutants: readonly Mutant[] = [
     rule: 'add-before-removing',
     breaks: 'A reassignment shrinks the ISR below min ISR.',
     patches: [
+      withoutAssertions('controller/state/core/reassignment.ts'),
       {
         file: 'controller/state/core/reassignment.ts',
         find: 'if (needsOutgoingReplicas(topic, state)) return undefined;',

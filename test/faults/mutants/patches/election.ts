@@ -1,5 +1,5 @@
 /** Mutants of partition leader elections: which reports are required, and which one wins. */
-import type { Mutant } from '../patch.ts';
+import { type Mutant, withoutAssertions } from '../patch.ts';
 
 export const electionMutants: readonly Mutant[] = [
   {
@@ -67,6 +67,7 @@ export const electionMutants: readonly Mutant[] = [
     rule: 'elections-compare-logs',
     breaks: 'The first ISR member wins, even if another replica has more records.',
     patches: [
+      withoutAssertions('controller/state/core/elections/election.ts'),
       {
         file: 'controller/state/core/elections/election.ts',
         find: 'if (best === undefined || compareReports(report, best) > 0)',

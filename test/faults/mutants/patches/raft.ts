@@ -1,5 +1,5 @@
 /** Mutants of the Raft core of the controller quorum. */
-import type { Mutant } from '../patch.ts';
+import { type Mutant, withoutAssertions } from '../patch.ts';
 
 export const raftMutants: readonly Mutant[] = [
   {
@@ -118,6 +118,7 @@ export const raftMutants: readonly Mutant[] = [
     rule: 'one-voter-change-at-a-time',
     breaks: 'A leader changes the voters before it has committed an entry in its term.',
     patches: [
+      withoutAssertions('controller/raft/core/membership.ts'),
       {
         file: 'controller/raft/core/membership.ts',
         find: 'state.commitIndex < role.termStart',
@@ -130,6 +131,7 @@ export const raftMutants: readonly Mutant[] = [
     rule: 'one-voter-change-at-a-time',
     breaks: 'Two voter changes are in flight at once.',
     patches: [
+      withoutAssertions('controller/raft/core/membership.ts'),
       { file: 'controller/raft/core/membership.ts', find: 'if (isPending)', replace: 'if (false)' },
     ],
   },

@@ -1,5 +1,5 @@
 /** Mutants of partition replication: leaders, followers, the ISR and the high watermark. */
-import type { Mutant } from '../patch.ts';
+import { type Mutant, withoutAssertions } from '../patch.ts';
 
 export const replicationMutants: readonly Mutant[] = [
   {
@@ -7,6 +7,7 @@ export const replicationMutants: readonly Mutant[] = [
     rule: 'elections-compare-logs',
     breaks: 'A replica keeps working under the old epoch after its election report.',
     patches: [
+      withoutAssertions('broker/replication/core/follower.ts'),
       {
         file: 'broker/replication/core/roles.ts',
         find: "leaveRole(state, effects); state.role = { kind: 'electing', epoch, electionReportLimit: limit };",
@@ -24,6 +25,7 @@ export const replicationMutants: readonly Mutant[] = [
     rule: 'elections-compare-logs',
     breaks: 'A follower reports a flush to the old leader after its election report.',
     patches: [
+      withoutAssertions('broker/replication/core/follower.ts'),
       {
         file: 'broker/replication/core/roles.ts',
         find: "leaveRole(state, effects); state.role = { kind: 'electing', epoch, electionReportLimit: limit };",
@@ -96,6 +98,7 @@ export const replicationMutants: readonly Mutant[] = [
     rule: 'elections-compare-logs',
     breaks: 'Semi-sync writes are acknowledged without a committed semi-sync set.',
     patches: [
+      withoutAssertions('broker/replication/core/waiters.ts'),
       {
         file: 'broker/replication/core/semi-sync.ts',
         find: "isRequested ? 'open' : undefined",
@@ -113,6 +116,7 @@ export const replicationMutants: readonly Mutant[] = [
     rule: 'elections-compare-logs',
     breaks: 'Semi-sync acknowledgements count a replica that is only proposed for the ISR.',
     patches: [
+      withoutAssertions('broker/replication/core/waiters.ts'),
       {
         file: 'broker/replication/core/semi-sync.ts',
         find: 'const candidate of committed.isr',
@@ -135,6 +139,7 @@ export const replicationMutants: readonly Mutant[] = [
     rule: 'elections-compare-logs',
     breaks: 'Semi-sync writes are acknowledged while the set is being closed.',
     patches: [
+      withoutAssertions('broker/replication/core/waiters.ts'),
       {
         file: 'broker/replication/core/semi-sync.ts',
         find: 'if (pending?.mayClose === true) return offset(0);',
@@ -195,6 +200,7 @@ export const replicationMutants: readonly Mutant[] = [
     rule: 'watermark-needs-min-isr',
     breaks: 'The high watermark advances below min ISR.',
     patches: [
+      withoutAssertions('broker/replication/core/invariants.ts'),
       {
         file: 'broker/replication/core/watermark.ts',
         find: 'if (isBelowMinIsr(state, leader)) return;',
@@ -207,6 +213,7 @@ export const replicationMutants: readonly Mutant[] = [
     rule: 'watermark-never-decreases',
     breaks: 'The high watermark decreases within an epoch.',
     patches: [
+      withoutAssertions('broker/replication/core/invariants.ts'),
       {
         file: 'broker/replication/core/watermark.ts',
         find: 'reached <= state.highWatermark',
@@ -255,6 +262,7 @@ export const replicationMutants: readonly Mutant[] = [
     rule: 'truncation-is-crash-safe',
     breaks: 'A new leader replicates records that it is still truncating.',
     patches: [
+      withoutAssertions('broker/replication/core/invariants.ts'),
       {
         file: 'broker/replication/core/roles.ts',
         find: '!state.log.isTruncating',
@@ -267,6 +275,7 @@ export const replicationMutants: readonly Mutant[] = [
     rule: 'truncate-by-epoch',
     breaks: 'A restarted leader resumes its old epoch.',
     patches: [
+      withoutAssertions('broker/replication/core/leader.ts'),
       {
         file: 'broker/replication/core/roles.ts',
         find: 'epoch > state.forfeitedEpoch',
@@ -321,6 +330,11 @@ export const replicationMutants: readonly Mutant[] = [
         find: "if (acks === 'all' && isBelowMinIsr(state, leader)) return 'NOT_ENOUGH_REPLICAS';",
         replace: '',
       },
+      {
+        file: 'broker/replication/core/produce.ts',
+        find: "isBelowMinIsr(state, leader)) return 'NOT_ENOUGH_REPLICAS_AFTER_APPEND';",
+        replace: 'false);',
+      },
     ],
   },
   {
@@ -352,6 +366,7 @@ export const replicationMutants: readonly Mutant[] = [
     rule: 'never-truncate-committed',
     breaks: 'A follower truncates below its high watermark instead of halting.',
     patches: [
+      withoutAssertions('broker/replication/core/follower.ts'),
       {
         file: 'broker/replication/core/follower.ts',
         find: 'point < highWatermark && !mayHaveMissedLoss(state, role)',
