@@ -346,7 +346,7 @@ export class Admission {
 
 /**
  * Counts one call's batches that await acknowledgement. The log owns their bytes, but each pins
- * about 2 KB more until it completes, even after its client has gone (bad-input case rule waiting-writes).
+ * about 2 KB more until it completes, even after its client has gone (rule waiting-writes).
  *
  * Only a connection with more than its fair share is paused or rejected, so one client cannot lock
  * out the others. Rejection covers what pausing cannot stop: unary requests and new streams.

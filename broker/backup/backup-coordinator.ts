@@ -56,7 +56,7 @@ export interface BackupCoordinatorOptions
 const minGapMs = 500;
 const minOverdueMs = 5_000;
 const minWaitMs = 2_000;
-/** Outlasts the longest transaction that the default settings allow. */
+/** The longest wait for a partition. It exceeds the longest transaction that the default settings allow. */
 const maxWaitMs = 20 * 60_000;
 const maxReportedHolds = 20;
 
@@ -80,7 +80,7 @@ export class BackupCoordinator {
   /** The last complete point that this broker made. This and the other times are on the monotonic clock. */
   #last: { readonly entry: PointEntry; readonly startedMs: number } | undefined;
   #attemptedMs = -Infinity;
-  /** The first attempt since this broker last published a point. */
+  /** When the first attempt began since this broker last published a point. */
   #tryingSinceMs: number | undefined;
   #dueMs = -Infinity;
   /** An operator is waiting for a point that begins after this. */
@@ -277,8 +277,9 @@ export class BackupCoordinator {
   }
 
   /**
-   * A partial point continues its predecessor, which must be of the same history. Each one doubles
-   * the wait of the next, because with long transactions that overlap, none would be complete again.
+   * Decides how long the next point waits for a partition before it leaves a gap. Returns undefined if it
+   * must be complete: gaps are filled from the previous point, which must share this cluster's history. Each
+   * partial point doubles the wait, or overlapping long transactions could keep every point partial.
    */
   #patienceAfter({ entry, root }: Point, partialPoints: number): Patience | undefined {
     const { metadata, ownership, intervalMs } = this.#options;

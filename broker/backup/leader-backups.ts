@@ -235,7 +235,7 @@ function describeInstability(replica: Partition, end: Offset): string {
     : `the transaction at offset ${replica.reader.lastStableOffset}`;
 }
 
-/** Takes references to a coordinator's offsets, and converts them in slices. */
+/** Snapshots a coordinator's offsets by reference, then converts them in slices to avoid a long pause. */
 async function copyOffsets(coordinator: GroupCoordinator, clock: Clock): Promise<OffsetCopy[]> {
   const groups = await coordinator.readAll(({ group, owner, offsets }) => ({
     group,

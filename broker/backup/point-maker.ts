@@ -71,14 +71,14 @@ export interface PointMakerOptions {
   readonly garbage: Garbage;
   /** Trusts no page of the previous point, and checks its copies. */
   readonly isThorough: boolean;
-  /** Undefined if the point must be complete. */
+  /** How long to wait before settling for a partial point. Undefined if the point must be complete. */
   readonly patience: Patience | undefined;
 }
 
 export interface Patience {
   /** How long to wait for a transaction or an upload. */
   readonly waitMs: number;
-  /** Until this time on the monotonic clock, a gap spoils the point. */
+  /** Before this time on the monotonic clock, a gap fails the attempt instead of making the point partial. */
   readonly partialFromMs: number;
 }
 
@@ -129,7 +129,8 @@ export class PointMaker {
     for (const hosted of [...coordinatorPartitions(before), ...progressTopics, ...partitions])
       if (!isSameHistory(hosted, after)) this.#fail(hosted, 'its history has just changed');
     for (const hosted of partitions.filter(isProgress))
-      if (!this.#stored.has(keyOf(hosted))) this.#fail(hosted, 'it has just changed');
+      if (!this.#stored.has(keyOf(hosted)))
+        this.#fail(hosted, 'it was created or reconfigured during the backup');
     const gaps = [...this.#gaps.values()];
     const attempt = { topics: image.topics.values(), starts, shards, stored: this.#stored, gaps };
     const { previous } = this.#options;
@@ -193,7 +194,7 @@ export class PointMaker {
     await this.#storeLogs(known, ends);
   }
 
-  /** Asks the leaders in rounds, so that any number of partitions that wait keep no other from its turn. */
+  /** Asks the leaders to store their logs, in rounds, so that waiting partitions cannot starve the others. */
   async #storeLogs(
     partitions: readonly HostedPartition[],
     ends: ReadonlyMap<string, Offset>,
@@ -212,7 +213,7 @@ export class PointMaker {
     this.#waits.clear();
   }
 
-  /** Resolves to the reason for waiting, unless the log is stored. */
+  /** Resolves to undefined if the log is stored, and otherwise to the reason why it is not stored yet. */
   async #storeLog(hosted: HostedPartition, endOffset = offset(0)): Promise<string | undefined> {
     const { catalog, previous, garbage, isThorough } = this.#options;
     const key = { ...partitionIdOf(hosted), tierEpoch: hosted.topic.tierEpoch ?? 0 };
@@ -269,7 +270,7 @@ export class PointMaker {
     return { sequence: this.#sequence, previous: isTrusted ? page : '' };
   }
 
-  /** A task that is not finished resolves to the reason. */
+  /** Runs `task` for each partition. A task resolves to undefined when done, or to why it must still wait. */
   async #forEach(
     partitions: readonly HostedPartition[],
     task: (hosted: HostedPartition) => Promise<string | undefined>,
@@ -303,7 +304,7 @@ export class PointMaker {
     return calls.toLeader(key, method, request, { timeoutMs: callTimeoutMs, signal });
   }
 
-  /** A topic that has been deleted leaves no gap. */
+  /** Records the partition as a gap, unless its topic has been deleted. */
   #fail(hosted: HostedPartition, reason: string): undefined {
     const key = keyOf(hosted);
     this.#stored.delete(key);

@@ -65,7 +65,10 @@ export async function choosePoint(
   return { entry, isExact: false };
 }
 
-/** Outputs from an older point than the offsets would make consumers skip work (rule restore-from-one-point). */
+/**
+ * Continues an unfinished restore from the point that it began with. Mixing points could restore outputs
+ * that are older than the offsets, and consumers would skip work (rule restore-from-one-point).
+ */
 function resume(
   catalog: Catalog,
   { name, origin }: ExistingTopic,

@@ -23,7 +23,7 @@ export interface ExistingTopic {
   readonly topicId: TopicId;
   readonly name: string;
   readonly state: TopicState;
-  /** Its `restored.from`. */
+  /** The topic's `restored.from` setting, which names the recovery point that it was restored from. */
   readonly origin: string;
 }
 
@@ -175,9 +175,9 @@ function planTakeover(
 }
 
 /**
- * In the same log, an offset keeps its epoch, by which its consumer notices a truncation. Its metadata
- * may name later records as done, as that of a redrive does, and so goes if they may be gone
- * (rule restore-skips-no-work).
+ * Plans the group offsets to restore. In the original log, an offset keeps its leader epoch, so that its
+ * consumer can detect a truncation. In a restored log, its metadata is cleared if later records may be
+ * missing, because metadata can mark such records as done, as a redrive's does (rule restore-skips-no-work).
  */
 function planOffsets(source: SourceTopic, isSameLog: boolean): OffsetCopy[] {
   const { offsets, logs, partitions, isBehindProgress } = source;

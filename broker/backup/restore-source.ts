@@ -46,7 +46,7 @@ export interface SourceQuery {
   readonly topic: string | undefined;
   /** Leaves out the records that were uploaded after the point. */
   readonly isExact: boolean;
-  /** Takes a partial point's own offsets and queue progress, although it may lack their outputs. */
+  /** Uses a partial point's newest offsets and queue progress, although that work's outputs may be lost. */
   readonly usesNewestProgress?: boolean;
 }
 
@@ -251,9 +251,9 @@ function describeGaps(
 }
 
 /**
- * A point can lack a partition that did not fail. A partial one has no progress that is newer than the
- * last complete one, and nothing of a topic after the first partition that it lacks. Version 0.1.0 did
- * not back up the positions of schedules.
+ * Describes the partitions that a point lacks but does not list as gaps. A partial point omits partitions
+ * that hold progress and are newer than the last complete point, and a topic's partitions after the first
+ * missing one. Also, version 0.1.0 did not back up the positions of schedules.
  */
 function describeUnnamedGap(topic: SourceTopic, gaps: PointRoot['gaps']): SourceGap[] {
   const { name, partitions, logs } = topic;

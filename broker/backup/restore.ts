@@ -107,7 +107,7 @@ export interface RestoreOptions extends RestoreReport {
   readonly isForced: boolean;
   /** Moves the groups and queues of existing topics, and does nothing else. */
   readonly isProgressOnly: boolean;
-  /** See `SourceQuery`. */
+  /** See `SourceQuery.usesNewestProgress`. */
   readonly usesNewestProgress: boolean;
   /** Finishes without whatever cannot be restored. */
   readonly acceptsLoss: boolean;
@@ -206,7 +206,7 @@ export class Restore {
     ];
   }
 
-  /** What is known to be missing, but needs no consent. */
+  /** The data that is known to be missing, but that the operator need not accept as a loss. */
   get omissions(): string[] {
     return this.source.gaps.flatMap(({ description, isOmission }) =>
       isOmission ? description : [],
@@ -382,7 +382,9 @@ export class Restore {
     for (const [queue, { code, message }] of refusals) {
       const subject = `the progress of queue "${queue}" in "${topic}"`;
       if (code === 'UNKNOWN_QUEUE')
-        this.#omit(`${subject}, because it does not exist here; a new one would repeat its jobs`);
+        this.#omit(
+          `${subject}, because the queue does not exist in this cluster; if you create it again, it may repeat finished jobs`,
+        );
       else this.#miss(`${subject}: ${message}`);
     }
   }

@@ -1,7 +1,7 @@
 /**
- * Passes a bucket to another cluster. The write to the catalog decides. Fencing the heartbeat and every
- * manifest then stops a former owner that is still running, before it has read the catalog again
- * (rule former-owner-changes-nothing).
+ * Transfers a bucket to another cluster. The transfer takes effect with the write to the catalog. The
+ * heartbeat and every manifest are then fenced, which stops a former owner that is still running even before
+ * it reads the catalog again (rule former-owner-changes-nothing).
  */
 
 import type { Catalog } from '../../proto/generated/highwater/backup/v1/copies.ts';

@@ -270,9 +270,9 @@ export class ClusterMember {
   async #openReplicas(image: MetadataImage, brokerEpoch: BrokerEpoch): Promise<void> {
     const wereAbandoned = wasAbandoned(this.#history, image.history);
     await this.#listener.openReplicas(image, brokerEpoch, wereAbandoned);
-    // A shutdown leaves abandoned logs to the next start, which knows them only by the old history.
+    // On shutdown, keep the old history: the next start needs it to recognize logs from an abandoned fork.
     if (this.#isClosed) return;
-    // Store the new one before the broker is unfenced, and so before it stores any record.
+    // Store the new history before the broker is unfenced, and so before it stores any record.
     await this.#registration.saveHistory(image.history);
     this.#replicas = 'open';
     this.#updateReplicas(this.image);

@@ -29,16 +29,16 @@ export class ClusterTime {
   }
 
   /**
-   * The time by which data expires: the local clock, capped by the latest other one. Otherwise a
-   * clock that is a week ahead would delete a week of records, on every replica once it leads.
+   * The time to use for expiring data: the local clock, but no later than the peer clock that is furthest
+   * ahead. Otherwise a leader whose clock is a week ahead would delete a week of records on every replica.
    */
   confirmed(): number {
     return this.#peerClocks.confirmed(this.#clock.wall(), this.#clock.now());
   }
 
   /**
-   * The time to store in deadlines, which outlive a wrong clock. By one that is a week ahead, a job
-   * would be retried a week late. By one that is a week behind, a group's offsets would expire at once.
+   * The time to use for stored deadlines, which remain after a wrong clock is fixed. A clock that is a week
+   * ahead would delay a job's retry by a week, and one a week behind would expire a group's offsets at once.
    */
   agreed(): number {
     return this.#peerClocks.agreed(this.#clock.wall(), this.#clock.now());

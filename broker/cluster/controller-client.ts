@@ -35,9 +35,9 @@ export interface ControllerClientOptions {
   readonly random: Random;
 }
 
-/** An attempt takes at most three round trips: its own, its commit's and that of the commit before. */
+/** Allows three round trips: one for the request, one for the commit in progress and one for its own commit. */
 const attemptTimeoutMs = 5_000;
-/** The controller's long poll of a second, and one round trip. */
+/** Allows for the controller's one-second long poll, plus one round trip. */
 const eventPageTimeoutMs = 2_000;
 const backoff = { minMs: 50, maxMs: 50 };
 /** The error of an attempt that was not sent. It is shared, because thousands may wait for an election. */

@@ -12,13 +12,13 @@ interface DistanceCheckOptions {
   readonly isVoter: (node: NodeId) => boolean;
 }
 
-/** Each setting must last `roundTrips` round trips between any two nodes that include `voters` voters. */
+/** Each setting must cover `roundTrips` round trips on every link with a voter at `voters` or more of its ends. */
 const timeouts = [
   {
     setting: 'session-ms',
     key: 'sessionMs',
     voters: 1,
-    // A reconnection takes six, and a quarter of the session can pass between two heartbeats.
+    // A reconnection takes six round trips, and a quarter of the session can pass between two heartbeats.
     roundTrips: 8,
     harm: 'A connection reset can get a healthy broker fenced.',
   },
@@ -26,7 +26,7 @@ const timeouts = [
     setting: 'election-ms',
     key: 'electionMs',
     voters: 2,
-    // Handing over the quorum's leadership takes two, and the third is for the flushes.
+    // Handing over the quorum's leadership takes two round trips, and the third allows for the flushes.
     roundTrips: 3,
     harm: 'The controllers can fail to keep or hand over their leadership.',
   },
@@ -36,7 +36,7 @@ export class DistanceCheck {
   readonly #options: DistanceCheckOptions;
   /** The latest settled round trip to each peer. */
   readonly #settledMs = new Map<NodeId, number>();
-  /** The value that the log last recommended for each setting. It stays quiet while that would do. */
+  /** The last recommendation logged for each setting. No new warning is logged while it is still enough. */
   readonly #loggedMs = new Map<string, number>();
 
   constructor(options: DistanceCheckOptions) {
@@ -62,7 +62,7 @@ export class DistanceCheck {
   }
 }
 
-/** The timeouts that are too short for a link, of whose two ends `voters` are voters. */
+/** Returns the timeouts that are too short for a link. `link.voters` is how many of its two ends are voters. */
 export function judgeDistance(
   config: DistanceCheckOptions['config'],
   link: { readonly peer: number; readonly voters: number; readonly roundTripMs: number },

@@ -239,7 +239,7 @@ export class MetadataFollower {
     const problem = incompatibilityReason(replayed);
     if (problem !== undefined) return this.#options.onUnreadable(problem);
     if (isForeignChange(replayed))
-      throw new HighwaterError('INVALID_REQUEST', 'the change continues another metadata history');
+      throw new HighwaterError('INVALID_REQUEST', 'the change is from a forked metadata history');
     const { image, rejected } = replayed;
     if (rejected !== undefined) {
       this.#options.logger.error(

@@ -138,7 +138,7 @@ export class Registration {
   }
 
   async saveStorageStamp(stamp: number): Promise<void> {
-    // Saving it would make the old data look current. After a restart, the replicas are suspect.
+    // A skipped stamp means that the disk was rolled back. Saving the stamp would hide that from the next start.
     if (stamp > this.#latest.stamp + 1)
       throw new HighwaterError(
         'STALE_BROKER_EPOCH',

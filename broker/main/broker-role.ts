@@ -261,7 +261,6 @@ export class BrokerRole {
     return this.#backups?.status;
   }
 
-  /** Builds the broker API and serves it over gRPC. */
   serve(server: RpcServer): BrokerApi {
     const { nodeId, runtime, directory, access } = this.#options;
     const { clock, logger, random } = runtime;

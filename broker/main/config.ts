@@ -11,7 +11,6 @@ import { tuningVariable } from './v8-tuning.ts';
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface ConfigSources {
-  /** Returns the value of a command-line flag. */
   option(name: string): string | undefined;
   readonly environment: Environment;
 }

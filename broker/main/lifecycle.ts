@@ -83,7 +83,7 @@ interface RoleContext extends DirectoryIdentity {
  * room for the one round trip that closing takes.
  */
 const responseDrainMs = 1_000;
-/** How long a start waits for the bucket. One that is too distant for this only causes a warning. */
+/** How long start-up waits for remote storage to respond. After that, it logs a warning and continues. */
 const remoteStorageCheckMs = 2_000;
 
 /** Starts a node as `startNode` does, with the given front ends. */

@@ -52,7 +52,7 @@ export async function openMetaStore(
   }
 }
 
-/** Returns the changes after which recovery no longer trusts the rows. Throws if it cannot do without. */
+/** Returns the changes that delete damaged rows or mark them as damaged. Throws if they are irreplaceable. */
 function planRepair(
   store: KeyValueStore,
   { table, prefix }: RowGroup,

@@ -100,7 +100,7 @@ export function shareOpenFiles(
   };
 }
 
-/** The budget keeps a node below its limit, so only a failure to open a file counts as use. */
+/** Reports file descriptors as all used during a shortage, and otherwise as unused: the budget limits them. */
 export function descriptorUsage(fileLimit: number | undefined, isShort: boolean): LimitUsage {
   const max = fileLimit ?? defaultFileLimit;
   return {

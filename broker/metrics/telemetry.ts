@@ -44,7 +44,6 @@ const timeoutMs = 2_000;
 export class PeerTelemetry {
   readonly #options: PeerTelemetryOptions;
   readonly #peers: PeerClient;
-  /** The nodes with a request in flight. */
   readonly #polling = new Set<NodeId>();
   readonly #latest = new Map<NodeId, NodeTelemetry>();
 

@@ -83,7 +83,7 @@ const readAheadRecords = 4_096;
 const readAheadBytes = 4 * MiB;
 /** Scanning waits for the coordinator beyond this, which keeps state writes short. */
 const maxUnstoredBlocks = 64;
-/** Further requests share a later write, so that the coordinator's load stays bounded. */
+/** The most state writes in flight. Further changes share a later write, to bound the coordinator's load. */
 const maxWritesInFlight = 4;
 const deadLettersPerWrite = 500;
 /** Longer timers overflow. `retry` runs a step more often anyway. */
@@ -185,7 +185,7 @@ export class ShareLeader {
     return this.#deadLetters.isFailing ? (this.#share?.counts.dying ?? 0) : 0;
   }
 
-  /** Reports blocked dead letters from the first one, because they never drain by themselves. */
+  /** Reports usage as soon as one dead letter is blocked, because blocked ones never drain by themselves. */
   limitUsage(): LimitUsage[] {
     const used = this.blockedDeadLetters;
     if (used === 0) return [];
@@ -198,7 +198,7 @@ export class ShareLeader {
         used,
         max: maxDying,
         state: 'near',
-        fix: 'make sure that its dead-letter topic exists and is writable (the broker logs the cause as queue-task-failed)',
+        fix: "make sure that the queue's dead-letter topic exists and is writable (the broker logs the cause as queue-task-failed)",
       },
     ];
   }
@@ -282,7 +282,7 @@ export class ShareLeader {
     return () => this.#receivers.delete(offer);
   }
 
-  /** How many receives wait, apart from the one that watches with `offer`. */
+  /** The number of waiting receive requests, other than the one that passed `offer` to `watch`. */
   rivalsOf(offer: () => void): number {
     return this.#receivers.size - Number(this.#receivers.has(offer));
   }

@@ -25,7 +25,7 @@ import {
 /** The timeout of calls between brokers about a queue. Long enough for a failover. */
 export const queueCallTimeoutMs = 5_000;
 
-/** Only writes may overlap. Each call fails with QUEUE_STATE_FENCED once another session has begun. */
+/** Only writes may run concurrently. Every call fails with QUEUE_STATE_FENCED once a newer session begins. */
 export class ShareSession {
   readonly #calls: BrokerCalls;
   readonly #queueId: string;
@@ -77,9 +77,9 @@ export class ShareSession {
   }
 
   /**
-   * Commits a change. The position goes last, because it declares every unlisted record below it
-   * finished. This outlasts an outage of the coordinator, so that workers keep their records.
-   * Writes resolve in order.
+   * Commits a change, in pages. The position goes in the last page, because it declares every unlisted
+   * record below it finished. Retries continue through an outage of the coordinator, so that workers keep
+   * their records. Writes resolve in order.
    */
   write(changed: readonly StoredBlock[], position: SharePosition): Promise<void> {
     const rest = changed.map(({ block, runs }) => ({
@@ -106,9 +106,9 @@ export class ShareSession {
   }
 
   /**
-   * The coordinator refuses a page whose predecessor it lacks as if the session were fenced
-   * (rule share-writes-stay-in-order). So the failure of an early attempt means nothing, and the page is
-   * sent again in its turn.
+   * Sends a page, possibly before the previous one is committed. If it arrives first, the coordinator
+   * refuses it as if the session were fenced (rule share-writes-stay-in-order). A failure of that early
+   * attempt is therefore ignored, and the page is sent again after the previous one.
    */
   async #writePage(
     request: WriteShareRequest,

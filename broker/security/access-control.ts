@@ -90,7 +90,7 @@ export class AccessControl {
     if (last?.identity === identity && last.principal.onBehalfOf === onBehalfOf)
       return last.principal;
     const host = last?.principal.host ?? hostOf(connection);
-    // Identities differ in their optional fields. Naming them all gives every principal one hidden class.
+    // Identities differ in their optional fields. Listing each one gives principals one V8 hidden class.
     const { name, roles, isSuperUser, source } = identity;
     const principal = { name, roles, isSuperUser, source, host, onBehalfOf };
     const mechanism = mechanismOf(credentials);

@@ -69,7 +69,6 @@ export function parseCheckedFile(text: string): CheckedContent | undefined {
   return parseObject(body);
 }
 
-/** Returns undefined unless the text is a JSON object. */
 export function parseObject(body: string): CheckedContent | undefined {
   try {
     const content: unknown = JSON.parse(body);

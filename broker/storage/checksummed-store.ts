@@ -196,7 +196,6 @@ function encodeSum(key: Buffer, sum: number): Buffer {
   return value;
 }
 
-/** Returns undefined if the row is damaged. */
 function decodeSum(key: Buffer, value: Buffer): number | undefined {
   if (value.length !== 8) return undefined;
   const sum = value.readUInt32BE();

@@ -77,7 +77,6 @@ export class LogDirectory {
     return this.#context.space;
   }
 
-  /** The memory that the producer state of all logs takes. */
   get producerBytes(): number {
     return this.#context.producers.bytes;
   }

@@ -108,8 +108,8 @@ export function mayLackRecords(
   hasLostPageCache: boolean,
 ): boolean {
   if (metadata === undefined || metadata === 'damaged') return metadata === 'damaged';
-  // Until it is repaired, such a replica reports as suspect by itself. The controller would go on
-  // distrusting it afterwards, and could be left without any replica to elect.
+  // Repairable damage does not count: the replica reports itself as suspect until it is repaired. Counting it
+  // would make the controller distrust the replica even afterwards, and could leave none to elect.
   const isDamaged = metadata.damage !== undefined && metadata.damage.isRepairable !== true;
   return isDamaged || (hasLostPageCache && metadata.reliedOnPageCache);
 }

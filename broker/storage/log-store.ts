@@ -237,7 +237,7 @@ export class LogStore {
 
   commit(changes: LogChanges): Promise<void> {
     this.#inventory += changes.inventoryChange;
-    // A mismatch is evidence, and must outlast crashes until `commitLostLogs` has acted on it.
+    // Leave a mismatched inventory as it is, so that after a crash it still shows that logs may be lost.
     if (changes.inventoryChange !== 0 && this.#hasEveryLog) changes.inventory(this.#inventory);
     return this.#watchdog.watch(this.#store.commit(changes.list));
   }

@@ -283,7 +283,7 @@ function degradationProblems({ nodeId, state, degraded, probationMs }: BrokerInf
   ];
 }
 
-/** Asks each running node about itself. One that does not vote knows best why. */
+/** Asks each running node about itself, because only a controller itself knows why it is not voting. */
 async function askNodes(
   context: ClientContext,
   { cluster, voters }: Pick<ClusterHealth, 'cluster' | 'voters'>,

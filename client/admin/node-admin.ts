@@ -38,7 +38,7 @@ export interface NodeLogLevel {
   readonly error?: HighwaterError;
 }
 
-/** Has room for a first call, and for the broker's call to another node. */
+/** Long enough to connect and make the call, and for the broker's own call to another node. */
 const defaultTimeoutMs = 5_000;
 
 export function readLogLevels(

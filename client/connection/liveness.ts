@@ -81,10 +81,10 @@ export class LivenessMonitor {
   }
 }
 
-/** Follows a call that has timed out, so the connection has had its time to open. */
+/** Needs no time to connect, because a probe is sent only after a call on the connection has timed out. */
 export const defaultProbeTimeoutMs = 1_500;
 
-/** More than the keepalive pings that a proxy would answer for a broker that hangs. */
+/** The data rate that counts as a sign of life. It exceeds that of a proxy answering pings for a hung broker. */
 const minBytesPerMs = 0.01;
 
 /**

@@ -330,7 +330,6 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
       this.#pipeline.assignments.reposition(owned, () => owned.continueAfter(upTo));
   }
 
-  /** Adds decoding and tracing. */
   #wrap(handler: RecordHandler<Item>): RecordHandler {
     const decoding = this.#decoder.wrapHandler(handler);
     const { tracing } = this.#context.runtime;

@@ -37,9 +37,9 @@ export interface RequestOptions {
 }
 
 const defaultTimeoutMs = 30_000;
-/** Has room for a first call and a commit. An attempt that misses it is repeated. */
+/** Long enough to connect, make the call and commit the change. An attempt that times out is retried. */
 const attemptTimeoutMs = 10_000;
-/** Only starts a check of the metadata's broker, whose own timeout follows the round trip. */
+/** A call that takes this long triggers a metadata refresh, which detects a hung broker. The call continues. */
 const probeAfterMs = 1_000;
 /** How long to wait for a change to appear in this client's metadata. */
 const metadataWaitMs = 5_000;
@@ -63,7 +63,6 @@ export class AdminCalls {
     this.#metadata = metadata;
   }
 
-  /** Extends a timeout that suits a nearby broker. */
   withDistance(nearbyMs: number): number {
     return withDistance(this.#machine, nearbyMs);
   }

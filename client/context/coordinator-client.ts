@@ -17,7 +17,7 @@ export type FindCoordinator = (options: {
   readonly signal: AbortSignal;
 }) => Promise<{ readonly host: string; readonly port: number }>;
 
-/** Both have room for a first call and a commit. An attempt that misses them is repeated. */
+/** Both are long enough to connect, make the call and commit. An attempt that times out is retried. */
 const findTimeoutMs = 10_000;
 const attemptTimeoutMs = 10_000;
 const backoff = { minMs: 20, maxMs: 500 };

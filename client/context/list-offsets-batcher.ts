@@ -24,7 +24,7 @@ interface PendingRequest {
 /** With `linearizable`, the broker proves that it is still the leader before it responds. */
 export type OffsetLevel = 'leader' | 'linearizable';
 
-/** Has room for a first call and a proof of leadership. An attempt that misses it is repeated. */
+/** Long enough to connect, and for the broker to confirm that it still leads. A timed-out attempt is retried. */
 export const listOffsetsTimeoutMs = 5_000;
 const backoff = { minMs: 20, maxMs: 500 };
 /** Further queries go into additional, concurrent requests. */

@@ -8,7 +8,7 @@ import type { ClientContext } from './client-context.ts';
  * pushed, so this waits for no round trip of the client's.
  */
 const graceMs = 1_000;
-/** Has room for a first call, and for a failover of the controller. */
+/** Long enough to connect and make the call, even during a failover of the controller. */
 export const topicLookupTimeoutMs = 10_000;
 
 interface TopicLookupOptions {

@@ -120,7 +120,10 @@ function declaredTopic(topic: string | Topic): [string, TopicOptions] {
   );
 }
 
-/** A restore counts a dead job as finished, so its letter is backed up if the job was, unless it has settings. */
+/**
+ * Backs up a dead-letter topic that declares no settings if its queue's topic is backed up. A restore treats
+ * dead jobs as finished, so they would otherwise be lost.
+ */
 function withInheritedBackup(
   name: string,
   settings: TopicOptions,

@@ -34,7 +34,7 @@ export type NewJob<T extends Topic = Topic> = JobOptions<T> & {
 
 interface JobQueueHost<Item> {
   readonly clock: Clock;
-  /** Returns the producer that the client's queues share. */
+  /** The producer that all of the client's queues share. */
   producer(): Producer;
   createWorker(): QueueWorker<Item>;
 }

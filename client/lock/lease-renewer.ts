@@ -11,7 +11,7 @@ import type { LockRouter } from './lock-router.ts';
 /** A lease ends slightly early for the client, whose clock may run slower than the coordinator's. */
 const usableTtlFraction = 0.97;
 const maxRetryIntervalMs = 500;
-/** Has room for a first call. Retries overlap, so they do not wait for it. */
+/** Long enough to connect and make the call. A retry can start before the previous attempt times out. */
 const maxAttemptMs = 5_000;
 
 /**

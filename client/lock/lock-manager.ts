@@ -49,7 +49,7 @@ export interface LockOptions {
 
 const defaultTtlMs = 10_000;
 const defaultTryTimeoutMs = 30_000;
-/** Has room for a first call and a commit. A lock that is not released expires. */
+/** Long enough to connect and commit the release. If it times out, the lock expires by itself. */
 const releaseTimeoutMs = 5_000;
 const releaseConcurrency = 100;
 /** The longest wait at the coordinator, which limits how long a frozen one goes unnoticed. */

@@ -33,7 +33,7 @@ interface PooledChannel {
 
 /** Waiting calls last for seconds. A renewal must never queue behind them for an HTTP/2 stream. */
 const maxCallsPerChannel = limits.maxRpcStreamsPerConnection / 2;
-/** Has room for a first call and a commit. An attempt that misses it is repeated. */
+/** Long enough to connect, make the call and commit. An attempt that times out is retried. */
 const defaultAttemptMs = 5_000;
 /** Short at first, because leases are running out while a frozen broker is being asked. */
 const lookupTimeouts = { minMs: 1_000, maxMs: 8_000 };

@@ -46,7 +46,7 @@ const pendingMicros = 5;
 export class BulkWriter implements AsyncDisposable {
   readonly #host: BulkHost;
   readonly #lane: Lane;
-  /** Shared by the writes of a caller that does not wait for it. */
+  /** The pending yield to the event loop. Writes share it if the caller keeps writing without awaiting it. */
   #turn: Promise<void> | undefined;
   #written = 0;
   #fallbacks = 0;

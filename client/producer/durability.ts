@@ -71,7 +71,7 @@ export interface DurabilityOptions {
 }
 
 const defaultTimeoutMs = 30_000;
-/** Has room for a first call and for replication. An attempt that misses it is repeated. */
+/** Long enough to connect, make the call and replicate. An attempt that times out is retried. */
 const maxAttemptMs = 5_000;
 const backoff = { minMs: 20, maxMs: 500 };
 

@@ -229,7 +229,6 @@ const optionNames = {
   writer: { acks: true, guard: true },
 } as const;
 
-/** Validates the options of a call and returns its acknowledgement level. */
 export function resolveAcks(
   options: SendOptions | undefined,
   defaultAcks: Acks,

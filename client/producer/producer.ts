@@ -82,7 +82,7 @@ export class Producer implements AsyncDisposable {
   #transactions: TransactionManager | undefined;
   /** Separate, so that an atomic batch sent from a transaction's callback does not wait for it. */
   #atomicBatches: TransactionManager | undefined;
-  /** Gives the code that a transaction's callback starts the transaction as its store. */
+  /** Tells any code that a transaction's callback has started which transaction it is running in. */
   readonly #callbackScope = new AsyncLocalStorage<Transaction>();
   /** The transaction whose callback is running. */
   #inCallback: Transaction | undefined;
@@ -511,7 +511,7 @@ export class Producer implements AsyncDisposable {
     return this.#accumulator.hasCapacity ? undefined : this.#accumulator.awaitCapacity();
   }
 
-  /** Applies at the call. A send that then waits for its codec is still written during a close. */
+  /** Checked only when a send is called, so one that is waiting for its codec is still written during a close. */
   #checkAccepting(): void {
     this.#context.runtime.checkTimers?.();
     if (this.#closeReason !== undefined) throw this.#closeReason;

@@ -54,7 +54,7 @@ interface PartitionEntries extends Pick<Pending, 'topicId' | 'partition'> {
 }
 
 const timeoutMs = 30_000;
-/** Has room for a first call and a commit. An attempt that misses it is repeated. */
+/** Long enough to connect, make the call and commit. An attempt that times out is retried. */
 const attemptTimeoutMs = 5_000;
 const maxRequestsPerLeader = 4;
 const maxEntriesPerRequest = 5_000;

@@ -8,7 +8,7 @@ import { type WorkerContext, warnStalled } from './worker-context.ts';
 
 /** Long enough to give up on a frozen coordinator and find its successor. */
 const heartbeatTimeoutMs = 15_000;
-/** Uses the heartbeats' open connection. */
+/** Needs no time to connect, because leaving uses the connection that the heartbeats keep open. */
 const leaveTimeoutMs = 3_000;
 const retryDelayMs = 500;
 

@@ -68,7 +68,7 @@ interface Leader {
 
 /** How long a leader waits for a record, and therefore how long closing an idle worker can take. */
 const longPollMs = 1_000;
-/** Added to the long poll. It has room for a first call. */
+/** Added to the long poll's wait. Long enough to connect and make the call. */
 const responseTimeoutMs = 10_000;
 const releaseTimeoutMs = 1_000;
 const maxResponseBytes = 1024 * 1024;
@@ -166,7 +166,7 @@ export class Receiver {
   }
 
   #sendRequests(): void {
-    // These go first, because a finished job can free the next of its key, or the next suspect.
+    // Send job results first: a finished job can unblock the next job with its key, or the next suspect.
     this.#sink.flushVerdicts();
     const leaders = [...this.#leaders.values()];
     const source = this.#suspectSource;

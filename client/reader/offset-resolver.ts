@@ -186,7 +186,7 @@ async function callLeader(target: OffsetTarget, attempt: Attempt): Promise<Leade
       );
     // "Unknown" is retried, because the broker's metadata may differ from the client's.
     if (!isRetriable(last) && !isUnknownTopicOrPartition(last)) throw toError(last);
-    // A reader explains an outage or a missing leader from the metadata, which shows no full broker.
+    // Warn here: the reader diagnoses other stalls from the metadata, which does not show an overloaded broker.
     if (last.code === 'OVERLOADED' && clock.now() - startedMs >= stallMs)
       context.log.warnStalledRequest(fetchService.listOffsets.path, toError(last));
     context.metadata.requestUpdate();

@@ -1,9 +1,8 @@
 /** The records of a state topic. Each has a schedule's name as its key, and JSON as its value. */
 import type { SchedulePosition } from './core/occurrences.ts';
 
-/** Ends the name of a schedule's lock. */
 export const lockSuffix = '.schedule';
-/** Starts the value of a schedule's lock, by which a listing finds its state topic. */
+/** A schedule's lock has this prefix and the state topic as its value, so that a listing can find the topic. */
 export const lockValuePrefix = 'stateTopic=';
 
 export function isScheduleName(name: unknown): boolean {

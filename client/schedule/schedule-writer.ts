@@ -41,7 +41,6 @@ export class ScheduleWriter {
     return this.#lock.isHeld;
   }
 
-  /** When the next occurrence is due. */
   get nextMs(): number {
     return this.#position.nextMs;
   }

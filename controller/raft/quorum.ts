@@ -566,7 +566,7 @@ interface StoredSnapshot {
 function snapshotStoredBy(input: InputBody): StoredSnapshot | undefined {
   if (input.kind === 'snapshot-taken') return { index: input.index, bytes: input.data.length };
   const body = input.kind === 'message' ? input.message.body : undefined;
-  // A member's own chunks may complete a repair, so any chunk of one can be the last.
+  // During a repair the member may already have the remaining chunks, so any chunk can be the final one.
   if (body?.kind === 'repair-chunk') return body.head;
   if (body?.kind !== 'snapshot-chunk') return undefined;
   const { head, offset, data } = body;

@@ -24,7 +24,7 @@ export interface QuorumStateMachine {
 /**
  * Snapshot at each multiple of this index, however small the entries. All members delete the compacted
  * rows in one write at about the same time, and a quiet cluster would accumulate hundreds of thousands.
- * A member whose last snapshot differs from the others' also falls in step there.
+ * It also realigns a member whose last snapshot is at a different index from the others'.
  */
 const maxEntriesPerSnapshot = 20_000;
 /**
@@ -40,7 +40,6 @@ export class StateMachineDriver {
   /** Bytes applied since the last snapshot. */
   #bytes = 0;
   #snapshotBytes = 0;
-  /** The index of the last command. */
   #commandIndex = logIndex(0);
   /** The latest snapshot that has fallen due and has not been started. */
   #due: Steps<TakenSnapshot> | undefined;

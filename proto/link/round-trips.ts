@@ -5,9 +5,9 @@ import type { PeerIdentity, PeerRoundTrip, RoundTrips } from '../runtime/link.ts
 import { encodeTimedHeartbeat, readTimedHeartbeat } from './frame.ts';
 
 /**
- * Times one link, as NTP does: each side sends its clock, and the other returns it, advanced by the
- * time for which it held it. Nothing needs an immediate reply, so the frames ride on writes that
- * happen anyway, and an idle process wakes up no more often.
+ * Measures one link's round trip as NTP does: each side sends a timestamp, and the other echoes it, adding the
+ * time since it arrived. No immediate reply is needed, so the frames are added to writes that happen anyway,
+ * and an idle process wakes up no more often.
  */
 export class LinkEcho {
   readonly #intervalMs: number;

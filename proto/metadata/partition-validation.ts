@@ -1,5 +1,5 @@
 /**
- * Validates partition states (invariant rule replica-sets-agree) and the transitions between them
+ * Validates partition states (rule replica-sets-agree) and the transitions between them
  * (rule one-leader-per-epoch).
  *
  * The controller should only produce valid states. Replay checks them again, because one wrong

@@ -1,6 +1,6 @@
 /**
- * Measures how well a partition's replicas are spread over racks, by the number of pairs of them that
- * share one. Three replicas have no pair in three racks, one in two, and three in a single rack.
+ * Measures how well a partition's replicas are spread over racks, by counting the pairs that share a rack.
+ * Three replicas make 0 pairs when spread over three racks, 1 over two racks, and 3 in a single rack.
  *
  * When the controller has to settle for more pairs, it stores the number that the partition should
  * have as its *rack goal*. The partition is *displaced* while the brokers' racks allow it to get closer

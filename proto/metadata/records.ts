@@ -34,7 +34,7 @@ export function record<Kind extends RecordKind>(
   return { version: recordVersion, body: { kind, value } as Body };
 }
 
-/** A broker can yield only between records. Changing this would make the controllers' snapshots differ. */
+/** Limits record size, as replay yields only between records. Changing it makes controllers' snapshots differ. */
 const partitionsPerRecord = 1000;
 
 /** The records that create a topic of any size. */

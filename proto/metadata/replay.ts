@@ -449,7 +449,7 @@ function setHistory(
 ): string | undefined {
   const history =
     kind === 'historyRestored' ? value : extendHistory(draft.history, draft.revision, value);
-  if (history === undefined) return 'the change continues another history';
+  if (history === undefined) return 'the change is from a forked metadata history';
   draft.history = history;
   return undefined;
 }

@@ -46,7 +46,7 @@ const defaultPercent = 50;
 const reserve = { fraction: 1 / 8, perPrincipal: 1 / 64 };
 /** New entries stop here, which leaves room for the existing ones to rebalance and run transactions. */
 const newEntryFraction = 0.9;
-/** The kinds that have such entries. */
+/** The kinds of state to which `newEntryFraction` applies. */
 const kindsWithEntries: readonly StateKind[] = [
   'groups',
   'transactional-ids',
@@ -132,7 +132,7 @@ export class StatePool {
     return error;
   }
 
-  /** A principal that its own quota does not stop first is limited by the whole pool, and so by the node. */
+  /** Reports a principal's usage. The scope is the node or cluster if the pool runs out before its quota does. */
   limitUsage(owner: string): LimitUsage {
     const { kind, name } = this;
     const used = this.#heldBy(owner);

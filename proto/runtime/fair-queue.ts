@@ -56,7 +56,7 @@ export class FairQueue<Party extends Contender> {
     this.#baseline = Math.max(this.#baseline, party.used);
   }
 
-  /** Also raises the baseline by an equal share, or a stream of newcomers could pass this contender for ever. */
+  /** Adds to a contender's usage. The baseline rises too, or a stream of newcomers could starve the contender. */
   charge(party: Party, amount: number): void {
     party.used += amount;
     this.#baseline += amount / Math.max(1, this.#waiting.size);

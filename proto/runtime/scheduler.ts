@@ -1,16 +1,17 @@
 /**
  * Shares an event loop between control traffic, clients and background work (rule fair-event-loop).
  *
- * Long synchronous work delays heartbeats and can get a node fenced. So clients and background work
- * together get one budget per tick, and what exceeds it waits in a queue while timers and peer
- * traffic run. Control work does not depend on that budget, and leaves the queue first.
+ * Long synchronous work delays heartbeats and can get a node fenced. So clients and background work share one
+ * time budget per tick (one iteration of the event loop). Work beyond the budget is queued while timers and
+ * peer traffic run. Control work is exempt from the budget, and leaves the queue first.
  *
- * Background work follows with a fixed share, because failovers depend on it. Then the principal that
- * has used the least time goes next, however many connections it has. While another principal is
- * active, it too gets only part of each tick. A party that has more to do then rests for half that
- * time. A write needs several ticks, and would otherwise wait behind a busy party in each.
+ * Background work goes second, with a fixed share, because failovers depend on it. Then comes the principal
+ * that has used the least time, however many connections it has. While several principals are active, each gets
+ * only part of a tick. A party (a principal, or a kind of the node's own work) that uses up its share then
+ * rests for half the time that it used. Otherwise a write, which needs several ticks, would wait behind the
+ * busy party in each of them.
  *
- * Invariant: while work is ready in the queue, only that work can start a tick's budget.
+ * Invariant: while queued work is ready to run, newly arrived work cannot be the first to use a tick's budget.
  */
 import { limits } from '../model/limits/limits.ts';
 import { bindActivity } from './activity.ts';
@@ -20,7 +21,7 @@ import { Stopwatch } from './stopwatch.ts';
 import { type Payer, PrincipalAccounts, WorkAccount } from './work-account.ts';
 
 /**
- * A party's way onto the event loop. Anything may change across a yield.
+ * The handle through which a party's code takes turns on the event loop. Any state may change across a yield.
  *
  * @example
  * for (const item of items) {
@@ -30,33 +31,33 @@ import { type Payer, PrincipalAccounts, WorkAccount } from './work-account.ts';
  */
 export interface Lane {
   /**
-   * Whether the party has used up its slice. A slice ends by the clock or by the sum of the estimates,
-   * whichever is first, so that work is sliced on virtual time too. From this call on, the time of the
-   * current callback counts as this party's.
+   * Whether the party has used up its time slice, by the clock or by the sum of `estimatedMicros`. The
+   * estimates end slices on virtual time too, where work takes no time. Calling this also charges the rest of
+   * the current callback to the party.
    */
   mustYield(estimatedMicros?: number): boolean;
   /** Resolves at the party's next turn. */
   yield(): Promise<void>;
-  /** Calls `callback` at the party's next turn. It may hold what others wait for, so no quota delays it. */
+  /** Calls `callback` at the party's next turn. Quotas never delay it, since other work may be waiting for it. */
   soon(callback: () => void): void;
 }
 
 /** The lane of one client connection or call. */
 export interface ClientLane extends Lane {
-  /** Starts a request that holds `bytes` of memory. If it must wait, returns a function that drops it. */
+  /** Runs or queues a request that holds `bytes` of memory. If queued, returns a function that cancels it. */
   start(bytes: number, work: () => void): (() => void) | undefined;
-  /** Charges the rest of the current callback, for work that cannot be deferred. */
+  /** Charges the rest of the current callback to this client, for work that cannot be deferred. */
   charge(): void;
 }
 
-/** Any object can identify the connection. `payer` returns undefined before sign-in. */
+/** Creates a connection's lane. Any object can identify the connection. `payer` is undefined before sign-in. */
 export type OpenLane = (connection: object, payer: () => Payer | undefined) => ClientLane;
 
 /** The most that each kind of party gets of one tick. */
 const shareMs = { control: 10, background: 10, client: limits.tickBudgetMs, encoding: 1 };
-/** A job of the node lets the others of its lane have a turn after this long. */
+/** One of the node's own jobs yields after this long if other jobs are queued in the same lane. */
 const jobTurnMs = 1;
-/** An attempt is a callback that runs one queued task if there is time. It has a cost even if there is none. */
+/** An attempt is a callback that runs one queued task if the budget allows. Even an idle attempt has a cost. */
 const maxAttemptsPerTick = 1_024;
 /** A principal counts as active for this long after its last request. */
 const activeMs = 100;
@@ -64,12 +65,12 @@ const activeMs = 100;
 const maxLeadMs = 250;
 /** How soon throttled work notices that its quota was raised or removed. */
 const recheckMs = 250;
-/** Work that frees memory at this rate earns the time that it takes beyond the tick's budget. */
+/** While memory is low, an account earns 1 ms beyond the tick's budget for this many request bytes handled. */
 const overtimeBytesPerMs = 20_000;
 
 const hasWork = (account: WorkAccount): boolean => account.size > 0;
 
-/** A clock stands for one event loop. */
+/** One scheduler per clock, because each event loop, real or simulated, has its own clock. */
 const schedulers = new WeakMap<Clock, Scheduler>();
 
 export function schedulerOf(clock: Clock): Scheduler {
@@ -87,16 +88,16 @@ export class Scheduler {
   readonly #control = new WorkAccount('control');
   readonly #encoding = new WorkAccount('encoding');
   readonly #background = new WorkAccount('background');
-  /** Raft, and the metadata that a lease depends on. */
+  /** The lane for Raft, and for the metadata work that a broker's lease depends on. */
   readonly control = this.#priorityLane(this.#control);
   /** The node's other work, such as timers, loading, compaction and uploads. */
   readonly background = this.#lane(() => this.#background, this);
   /**
-   * The encoding of records in an application. Only estimates end its slices, so that the timing of a
-   * process does not decide which records share a batch.
+   * The lane in which a producer encodes records. Its slices end only by estimates, never by the clock, so that
+   * the timing of a process does not decide which records share a batch.
    */
   readonly encoding = this.#priorityLane(this.#encoding);
-  /** The parties within the budget that have more to do and are not paused. */
+  /** The client and background accounts that have more to do and are not paused. */
   readonly #ready = new FairQueue<WorkAccount>({
     maxCredit: limits.tickBudgetMs,
     maxDebt: maxLeadMs,
@@ -123,8 +124,8 @@ export class Scheduler {
   }
 
   /**
-   * What is left of this tick's allowance, from 1 down, for work that may go to another thread instead.
-   * A little of it costs less than the round trip.
+   * The fraction (at most 1) that is left of this tick's allowance for work that could go to another thread,
+   * such as file reads and decompression. Small amounts are cheaper to do here than to hand over.
    */
   get inlineAllowance(): number {
     return this.#inlineAllowance;
@@ -135,7 +136,7 @@ export class Scheduler {
     this.#openTick();
   }
 
-  /** Returns the source of lanes for one server. `isMemoryLow` refers to its queued requests. */
+  /** Returns a server's lane factory. `isMemoryLow` says whether memory for its queued requests is running out. */
   openServer(isMemoryLow: () => boolean): OpenLane {
     const accounts = new PrincipalAccounts(this.#clock);
     return (connection, payer) =>
@@ -161,7 +162,7 @@ export class Scheduler {
     };
   }
 
-  /** Its work joins the queue at once, so that attempts which are already scheduled take it first. */
+  /** Creates a lane whose work is queued at once, so that attempts that are already scheduled run it first. */
   #priorityLane(account: WorkAccount): Lane {
     const soon = (work: () => void): void => {
       account.add(this, bindActivity(work));
@@ -186,7 +187,7 @@ export class Scheduler {
     return true;
   }
 
-  /** Runs work now or queues it. `heldBytes` is its size if memory is low. */
+  /** Runs work now or queues it. `heldBytes` is the size of the request, given only while memory is low. */
   #submit(
     account: WorkAccount,
     connection: object,
@@ -230,16 +231,16 @@ export class Scheduler {
     return !this.#isContended(account, nowMs);
   }
 
-  /** Background work and clients that have not signed in never count as active, so they make no principal rest. */
+  /** Whether another principal is active. Background work and clients that have not signed in do not count. */
   #isContended({ payer }: WorkAccount, nowMs: number): boolean {
     const other = this.#latest?.payer?.name === payer?.name ? this.#previous : this.#latest;
     return other !== undefined && nowMs - other.lastActiveMs <= activeMs;
   }
 
   /**
-   * Whether a message may run beyond the tick's budget. Queued messages hold memory, and when that is
-   * low, a call must not be evicted because of delays that others caused. Only work that is cheap for
-   * its size keeps this up, or a client could lift the budget by filling the memory.
+   * Whether a message may run beyond the tick's budget ("overtime"). Queued messages hold memory, and when
+   * memory is low, a call must not be evicted because of delays that others caused. Overtime lasts only while
+   * messages are cheap for their size, or a client could escape the budget by filling the memory.
    */
   #claimOvertime(account: WorkAccount, bytes: number | undefined): boolean {
     if (bytes === undefined) return false;
@@ -333,7 +334,7 @@ export class Scheduler {
     const account = this.#mayRun(this.#background, nowMs)
       ? this.#background
       : this.#ready.peek((each) => each !== this.#background && hasWork(each));
-    // The tick ends with the least served principal's share, or a busier one would get ahead of it.
+    // Stop once the least served principal has used its share, or a busier one would get ahead of it.
     if (account === undefined || !this.#hasShare(account, nowMs) || this.#throttle(account)) return;
     if (account !== this.#background) this.#ready.serve(account);
     this.#lastRun = { account, sinceMs: nowMs };
@@ -343,7 +344,7 @@ export class Scheduler {
     task?.();
   };
 
-  /** Charges the last queued task to its connection, and returns the time. */
+  /** Charges the queued task that ran last to its connection, and returns the current time. */
   readonly #settle = (): number => {
     const nowMs = this.#stopwatch.stop();
     this.#lastRun?.account.chargeConnection(nowMs - this.#lastRun.sinceMs);

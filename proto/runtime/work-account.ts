@@ -1,14 +1,15 @@
 /**
- * One party's queued work and use of the event loop, as the scheduler keeps them.
+ * The scheduler's record of one party: its queued work and the event-loop time that it has used. A party is a
+ * principal, or one kind of the process's own work (see `scheduler.ts`).
  *
- * A principal's work is shared fairly between its connections: the one that has used the least time
- * goes next. Round-robin by call would penalize a connection with many cheap calls, and a full tick
- * per connection would delay heartbeats for seconds. However, an equal share among hundreds is too
- * little even for a modest client, and one process pause can consume it. So every fourth turn serves
- * the oldest work first, which bounds a wait by the backlog that was ahead of it.
+ * A principal's time is shared between its connections: the one that has used the least goes next. Round-robin
+ * by call would penalize a connection with many cheap calls, and a full tick per connection would delay
+ * heartbeats for seconds. But with hundreds of connections, an equal share is too small even for a modest
+ * client, and one process pause can use it up. So in every fourth tick in which an account works, its oldest
+ * tasks run first. A task then waits only for the backlog that was ahead of it.
  *
- * Invariant: each connection's work runs in order, and its usage stays within one tick's budget of
- * the baseline, so no connection starves.
+ * Invariant: each connection's work runs in order, and its usage stays within one tick's budget of the baseline
+ * (see `FairQueue`), so no connection starves.
  */
 import { limits } from '../model/limits/limits.ts';
 import { type Contender, FairQueue } from './fair-queue.ts';
@@ -16,16 +17,16 @@ import { type Contender, FairQueue } from './fair-queue.ts';
 /** The principal that is charged for the event-loop time of a request. */
 export interface Payer {
   readonly name: string;
-  /** Whether it may do everything anyway, so that flood protection would not protect the node. */
+  /** True for a super-user. It could harm the node anyway, so the limits on call floods do not apply. */
   readonly isTrusted: boolean;
-  /** The time until it is within its quota again. Undefined if it has none. */
+  /** How long until the principal is back within its request-time quota. Undefined if it has no quota. */
   delayMs(): number | undefined;
   charge(usedMs: number, nowMs: number): void;
   onDelayed(waitedMs: number): void;
 }
 
 interface ConnectionWork extends Contender {
-  /** Has few entries per call, since a call reads its next message only after handling the last. */
+  /** Oldest first. Each call has few tasks here, since it reads a message only after handling the last. */
   readonly tasks: { readonly run: () => void; readonly ticket: number }[];
 }
 
@@ -38,17 +39,20 @@ export class WorkAccount implements Contender {
   readonly kind: 'control' | 'background' | 'client' | 'encoding';
   /** Undefined for the node's own work, and for clients that have not signed in. */
   readonly payer: Payer | undefined;
-  /** Set if the payer's quota can delay this work: the account in which a request continues once it has started. */
+  /** Set only if a quota can delay this account: the undelayed account in which started requests continue. */
   readonly continuesIn: WorkAccount | undefined;
   used = 0;
   lastActiveMs = 0;
-  /** Why its work waits for a timer, if it does. */
+  /** Set while work is paused: the principal is over its quota, or is resting so that others can run. */
   pausedFor: 'quota' | 'rest' | undefined;
-  /** The last tick in which it worked, and the measured and the estimated time that it used there. */
+  /** The last tick in which this account worked. The next two fields are its measured and estimated time then. */
   tick = -1;
   tickMs = 0;
   estimatedMs = 0;
-  /** The value of `tickMs` at which overtime ends. Undefined until it begins. */
+  /**
+   * When request memory is low, an account may work beyond the tick's budget ("overtime") until `tickMs`
+   * reaches this limit. Undefined if it has not asked for overtime in this tick.
+   */
   overtimeEndMs: number | undefined;
   readonly #byConnection = new WeakMap<object, ConnectionWork>();
   readonly #connections = new FairQueue<ConnectionWork>({ maxCredit: limits.tickBudgetMs });
@@ -63,7 +67,6 @@ export class WorkAccount implements Contender {
     this.continuesIn = continuesIn;
   }
 
-  /** The number of queued tasks. */
   get size(): number {
     return this.#size;
   }
@@ -84,7 +87,7 @@ export class WorkAccount implements Contender {
     this.payer?.charge(usedMs, nowMs);
   }
 
-  /** Queues a task. Returns a function that drops it, and frees the message in it (rule oversized-messages). */
+  /** Queues a task. Returns a function that cancels it, which frees its message (rule oversized-messages). */
   add(connection: object, run: () => void): () => void {
     const work = this.#byConnection.get(connection) ?? {
       tasks: [],
@@ -101,7 +104,7 @@ export class WorkAccount implements Contender {
     };
   }
 
-  /** Removes the task that goes next. */
+  /** Removes and returns the task to run next. */
   take(): (() => void) | undefined {
     const isByAge = this.#turns % oldestFirstInterval === 0;
     const work = isByAge ? oldestOf(this.#connections.waiting) : this.#connections.peek();
@@ -111,7 +114,7 @@ export class WorkAccount implements Contender {
     return this.#remove(work, 0);
   }
 
-  /** Charges the last task taken to its connection. The cap keeps a process pause from being blamed on it. */
+  /** Charges the last task's time to its connection, with a cap in case the process was paused meanwhile. */
   chargeConnection(tookMs: number): void {
     const work = this.#lastServed;
     const maxUsed = this.#connections.baseline + limits.tickBudgetMs;
@@ -137,7 +140,7 @@ const sweepIntervalMs = 60_000;
 
 /** The accounts of one server's principals. */
 export class PrincipalAccounts {
-  /** Work that a quota can delay has its own account, so that it holds up no other work. */
+  /** By principal. Work that a quota can delay goes in `limited`, so that it does not hold up `free` work. */
   readonly #accounts = {
     free: new Map<string, WorkAccount>(),
     limited: new Map<string, WorkAccount>(),

@@ -122,7 +122,7 @@ export class DelayedFetch {
     this.#wake?.();
   };
 
-  /** Lets an abort end the wait that follows. A fetch that finds its records at once is spared the listener. */
+  /** Adds the abort listener just before the first wait, so that a fetch that never waits does not pay for it. */
   #beforeWait(): void {
     this.#context.signal.throwIfAborted();
     if (!this.#isListening) listenForAbort(this.#context.signal, this.#close);

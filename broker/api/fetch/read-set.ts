@@ -1,6 +1,6 @@
 /**
- * The partitions that one client polls again and again. A fetch reads only those that are due, so its
- * cost follows the partitions that have changed. The others are idle, and wait on their replicas.
+ * The partitions that one client polls repeatedly. A fetch reads only those that may have changed ("due"), so
+ * its cost does not grow with the others. Those are "idle" until their replica reports a change.
  *
  * Invariant: reading an idle partition would return no records, no failure, and the same offsets as
  * its last read. It is watched from before that read, so no change can fall between the two.
@@ -16,7 +16,6 @@ import type { PartitionData, PartitionRead } from './partition-reader.ts';
 export interface SetFetch<Read extends PartitionRead = PartitionRead> {
   /** The partitions that were due at the start. `takeDue` appends to it. */
   readonly reads: readonly Read[];
-  /** The number of partitions in the set. */
   readonly size: number;
   hasDue(): boolean;
   /** Returns the partitions that have become due since the last call. */
@@ -157,8 +156,8 @@ export class ReadSet<Item> {
 }
 
 /**
- * Whether only a change of the replica can alter this result. A read that was cut short, by the size
- * of the response, a quota or remote storage, is not caught up. A bounded read does not look.
+ * Whether the partition may become idle. A read that was cut short by the response size, a quota or remote
+ * storage is not caught up. A read with an `endOffset` never becomes idle.
  */
 function isAtRest(read: PartitionRead, { caughtUp, batchBytes }: PartitionData): boolean {
   return caughtUp && batchBytes === 0 && read.endOffset === undefined;

@@ -44,8 +44,8 @@ const controllerWaitMs = 2000;
  */
 const failoverWaitMs = 1000;
 /**
- * How long after one link of a crashed node has closed the others may stay open. They close
- * together, at any distance.
+ * How long to wait for a crashed node's other links to close once the first has closed. They close at almost
+ * the same time, so this does not depend on the round trip.
  */
 const linkCloseWaitMs = 100;
 /** Per request. The client's next request creates more. */

@@ -94,7 +94,7 @@ export async function createDeadLetterTopic(
   const kind = 'set' in change ? 'alterQueue' : 'createQueue';
   await controller.change(kind, { ...change, requestId: '', validateOnly: true }, context);
   const config = new Map([['errors.deadletterqueue.group.enable', 'true']]);
-  // A restore counts a dead job as finished, so its letter must be backed up if the job was.
+  // Back up the dead letters if the jobs are backed up, because a restore treats a dead job as finished.
   const sources = [...topics, ...(image.queues.get(change.name)?.settings.topics ?? [])];
   if (sources.some((source) => topicNamed(image, source)?.settings.remoteStorage))
     config.set('remote.storage.enable', 'true');

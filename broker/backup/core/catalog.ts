@@ -6,7 +6,8 @@
  * - Only the owner adds or drops points, and only a takeover changes the owner (rule former-owner-changes-nothing).
  * - The newest point, the newest complete one, the horizon and every held point stay listed
  *   (rule keep-what-points-need).
- * - The horizon is a complete point. A partial one may not yet name a copy that was begun for it.
+ * - The horizon is the newest complete point older than the retention. It is never a partial point, which
+ *   may not yet name a copy that was begun for it.
  * - The horizon and the lock epoch only increase.
  */
 
@@ -70,7 +71,6 @@ export function newestComplete(points: readonly PointEntry[]): PointEntry | unde
   return points.findLast(({ gapCount }) => gapCount === undefined);
 }
 
-/** The number of points that have been published since the last complete one. */
 export function countPartialPoints(catalog: Catalog): number {
   return nextSequence(catalog) - 1 - (newestComplete(catalog.points)?.sequence ?? 0);
 }

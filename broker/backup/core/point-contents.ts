@@ -1,10 +1,10 @@
 /**
- * Decides what a recovery point names, given what could be stored for it.
+ * Decides which topics, log ranges and progress (group offsets and queue state) a recovery point lists.
  *
- * A point with gaps is partial. It continues its predecessor there, and names nothing else that is
- * old, so `Garbage` needs no case for it. Work that was done since the last complete point may have
- * its outputs in a gap. A partial point therefore keeps that point's progress, and its inputs
- * (rule restore-skips-no-work).
+ * A gap is a partition that could not be stored, and a point with gaps is partial. For a gap it reuses the
+ * previous point's range. It refers to no other old data, so `Garbage` needs no special case for it. Work
+ * done since the last complete point may have written its outputs to a gap. A partial point therefore keeps
+ * the last complete point's progress and input records (rule restore-skips-no-work).
  */
 
 import type {
@@ -19,13 +19,13 @@ import { holdsProgress } from '../../../proto/model/settings/topic-settings.ts';
 import { isBackedUp, isListed } from './metadata-copy.ts';
 import { type Point, rangeKey } from './recovery-point.ts';
 
-/** What an attempt has achieved. The maps are by `rangeKey`. */
+/** What one attempt to make a point has stored. The maps are keyed by `rangeKey`. */
 export interface Attempt {
   readonly topics: readonly TopicImage[];
   /** Where each log started before the progress was copied. */
   readonly starts: ReadonlyMap<string, Offset>;
   readonly shards: readonly ShardCopy[];
-  /** Each begins with the oldest record that the bucket has. */
+  /** The stored range of each log. It begins with the oldest record that the bucket has. */
   readonly stored: ReadonlyMap<string, LogRange>;
   readonly gaps: readonly Gap[];
 }
@@ -62,7 +62,7 @@ export function partialPoint(attempt: Attempt, previous: Point): PointContents {
   return { topics, progress, ranges: topics.flatMap((topic) => fill(topic, attempt, previous)) };
 }
 
-/** The point's newest copies of progress, whether or not it has their outputs. */
+/** The point's newest copies of progress, even if it lacks the outputs of the work they count as done. */
 export function newestShards(root: PointRoot): readonly ShardCopy[] {
   return root.gaps.length === 0 ? root.shards : root.newerShards;
 }
@@ -96,7 +96,7 @@ function fill(topic: TopicImage, { stored }: Attempt, previous: Point): LogRange
   return ranges;
 }
 
-/** The start never falls from one point to the next, on which `Garbage` relies. */
+/** Sets a range's start offset. `Garbage` relies on it never decreasing from one point to the next. */
 function startAt(range: LogRange, previous: Point | undefined, start = 0): LogRange {
   const earlier = previous?.ranges.get(rangeKey(range));
   const isContinued = earlier?.copy === range.copy && earlier.tierEpoch === range.tierEpoch;

@@ -10,9 +10,9 @@ export interface RestoredLog {
 }
 
 /**
- * `epoch` is that of the record before `position`, or 0 if unknown. After an unclean election, other
- * records have taken the offsets beyond that epoch's end. The restored log has epochs of its own, so
- * nobody would notice later, and those records would be skipped (rule restore-skips-no-work).
+ * Returns the position to resume from. `epoch` is the leader epoch of the record before `position`, or 0 if
+ * unknown. An unclean election may have replaced the records beyond that epoch's end. The restored log has
+ * new epochs, so a consumer would not notice and would skip them (rule restore-skips-no-work).
  */
 export function rewind(position: Offset, epoch: LeaderEpoch, log: RestoredLog): Offset {
   const next = epoch === 0 ? undefined : log.epochs.find((start) => start.epoch > epoch);

@@ -52,10 +52,10 @@ interface Barrier {
 }
 
 /**
- * How long an empty group waits after its first member joins. Members that start together then share
- * one rebalance, and the leader has time to load its topics' metadata. Without that, kafka-python
- * assigns no partitions and can stall in the rebalance that follows. Distance delays the response
- * to its join as much as that metadata, so the wait is fixed.
+ * How long an empty group waits after its first member joins. Members that start together then share one
+ * rebalance, and the leader has time to load its topics' metadata. Without that, kafka-python assigns no
+ * partitions and can stall in the rebalance that follows. The wait need not grow with network latency, which
+ * delays the JoinGroup response as much as the metadata.
  */
 const initialDelayMs = 500;
 

@@ -378,7 +378,7 @@ export class GroupCoordinator extends Coordinator<Groups, GroupRecord> {
   /** Deletes an empty group. Resolves to false if it does not exist. */
   async delete(group: string): Promise<boolean> {
     this.checkReady();
-    // A caller that has waited for exactly the session timeout can arrive before the next check.
+    // Expire members now: a caller that waited exactly the session timeout can beat the periodic check.
     this.#expire(group, this.#sessions.overdueIn(group));
     const state = this.state.get(group);
     // "Not found" and "not empty" reveal state too, so they wait for it to be committed.

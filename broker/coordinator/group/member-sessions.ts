@@ -118,7 +118,7 @@ export class MemberSessions {
     if (session === undefined) return;
     const { sequence = session.sequence, connectedMs = session.connectedMs } = commit;
     if (connectedMs < session.connectedMs) {
-      const text = `a member of group "${group}" has since committed on a newer connection; repeat the commit there`;
+      const text = `a member of group "${group}" sent this commit on an old connection, and has since committed on a newer one; retry on the newer connection`;
       throw new HighwaterError('STALE_CONNECTION', text);
     }
     if (sequence < session.sequence) {
@@ -184,7 +184,7 @@ export class MemberSessions {
     return group && members ? expiredMembers(group, members, atMs) : [];
   }
 
-  /** The members that have expired by now, unless a stall since the last call of `expired` may excuse them. */
+  /** The members that have expired by now. Empty if this process has stalled since `expired` last ran. */
   overdueIn(name: string): string[] {
     const nowMs = this.#host.clock.now();
     return nowMs - (this.#lastCheckMs ?? expiredMs) > stallMs ? [] : this.expiredIn(name, nowMs);

@@ -115,8 +115,8 @@ export class LockCoordinator extends Coordinator<LockTable, LockRecord> {
   }
 
   /**
-   * Throws LOCK_LOST unless the token holds the lock now. Relies on no broker lease
-   * (rule lock-tokens-never-fall).
+   * Throws LOCK_LOST unless the token holds the lock now. It proves this coordinator's leadership with a
+   * write instead of relying on the broker lease (rule lock-tokens-never-fall).
    */
   async verify(guard: LockGuard): Promise<void> {
     this.checkReady();

@@ -88,7 +88,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
       beginActivity('coordinator-load');
       for (const buffer of buffers) await runSteps(lane, readRecords(buffer, onRecord));
       next = endOffset;
-      // Cached reads never yield, and the estimates of the steps ignore the size of a record.
+      // Yield explicitly: cached reads never do, and `runSteps` estimates work without regard to record size.
       if (next < end) await lane.yield();
     }
     if (!this.isLeader)

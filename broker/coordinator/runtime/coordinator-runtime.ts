@@ -238,7 +238,7 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
     });
   }
 
-  /** The partitions that `all` does not cover. */
+  /** The partitions that this broker does not lead, and that `all` therefore leaves out. */
   ledElsewhere(): number[] {
     const partitions = Array.from(this.#topic()?.partitions.values() ?? []);
     return partitions

@@ -13,7 +13,7 @@ import type { StateMachine } from './state-machine.ts';
 import { UnreadableRecords } from './unreadable-records.ts';
 
 export interface CoordinatorOptions extends DecisionWriterOptions {
-  /** Follows the coordinator's state. An operation that adds state checks it before writing. */
+  /** Tracks the memory of the coordinator's state. An operation that adds state first checks it for room. */
   readonly pool: StatePool;
   /** Called when a failed append has closed the coordinator. This broker may still be the leader. */
   onFailed(cause: HighwaterError): void;
@@ -88,9 +88,7 @@ export abstract class Coordinator<State, Change> {
     this.onClosed(error);
   }
 
-  /**
-   * Makes time-driven decisions, such as timeouts. Called periodically while the coordinator is ready.
-   */
+  /** Makes time-driven decisions, such as timeouts. Called periodically while the coordinator is ready. */
   abstract onTimer(): void;
 
   /** Does slow work after the replay, while requests still fail with COORDINATOR_LOADING. */
@@ -101,7 +99,7 @@ export abstract class Coordinator<State, Change> {
 
   protected abstract onClosed(error: HighwaterError): void;
 
-  /** Returns the trigger of a loop over the state, which runs in slices while `isReady`. */
+  /** Returns a function that starts `pass` in the background. The pass runs in slices while `isReady`. */
   protected job(operation: string, pass: () => Steps): () => void {
     const lane = schedulerOf(this.#options.clock).background;
     return slicedJob({ lane, operation, isActive: () => this.isReady }, pass);

@@ -49,7 +49,7 @@ interface Suspect {
 /** A long but healthy transaction is asked about less and less often, down to every 12th sweep. */
 const maxSweepsBetweenInquiries = 12;
 const inquiryConcurrency = 8;
-/** The pause before a hurried sweep. It doubles from there, because a new leader may still be loading. */
+/** The pause before a sweep after `hurry`. Later pauses double, because a new leader may still be loading. */
 const minPauseMs = 100;
 
 export class HangingResolver {

@@ -9,8 +9,8 @@ import { isParticipant } from './record-codec.ts';
 export const transactionCallTimeoutMs = 5_000;
 
 /**
- * How long a request waits for the previous transaction's markers, which normally take two round
- * trips. It only saves the client a backoff after CONCURRENT_TRANSACTIONS, so it suits any distance.
+ * How long a request waits for the previous transaction's markers, which normally take two round trips. It
+ * need not grow with latency: after a longer delay, the client retries on CONCURRENT_TRANSACTIONS.
  */
 export const markerWaitMs = 1_000;
 

@@ -3,12 +3,12 @@
  * verifies a transaction with its coordinator before the first write, and applies its marker.
  * `ProducerAdmission` makes the decisions.
  *
- * A deposed coordinator could admit a write after its successor's marker, so an answer needs a
- * committed write as a proof of leadership. That round trip is saved by *trusting* a coordinator that
- * is at least as recent as the sender of every marker here, since it knows of them all
- * (rule admit-only-before-markers). This broker remembers the epochs of the markers that it received. Those
- * that a former leader applied came from coordinators that were elected before this leader, and so are in
- * its metadata.
+ * A deposed coordinator could admit a write after its successor's marker, so a coordinator normally commits
+ * a write to prove its leadership before it answers. A *trusted* coordinator skips that round trip. It is
+ * trusted if its epoch is at least that of every marker here, because it then knows of them all
+ * (rule admit-only-before-markers). This broker remembers the epochs of the markers that it received. Markers
+ * that a former leader applied came from coordinators that were elected before this broker became the
+ * leader, so this broker's metadata covers their epochs.
  */
 import type {
   VerifyTransactionRequest,
@@ -88,7 +88,7 @@ export class ParticipantGuard {
     const { clock } = this.#options;
     const slot = this.#slot(participant, claim);
     if (!slot.admission.admits(claim)) await this.#seekAdmission(slot, participant, claim);
-    // The previous transaction's marker was sent before that answer, so there is rarely any wait.
+    // The previous transaction's marker was sent before the coordinator answered, so this rarely waits.
     const isSettled = () => !slot.admission.admits(claim) || this.admits(participant, claim);
     const wait = { clock, deadlineMs: clock.now() + markerWaitMs, pollMs: markerPollMs };
     if (!(await waitUntil(isSettled, wait))) throw awaitingMarker();
@@ -112,7 +112,7 @@ export class ParticipantGuard {
     if (!stillHolds(this.#slot(participant, claim), slot, writes)) throw overtaken();
   }
 
-  /** Writes that cannot have been admitted early were recorded before they were accepted. */
+  /** Whether a coordinator has recorded the producer's writes. Without early admission, it always has. */
   statusOf(participant: Participant, writer: ProducerIdentity): RecordStatus {
     return this.#admitsEarly(participant)
       ? this.#slot(participant, writer).admission.statusOf(writer)
@@ -195,7 +195,7 @@ export class ParticipantGuard {
     });
   }
 
-  /** Has the coordinator record the participant, or verify that it has. */
+  /** Asks the coordinator to record the participant, or to verify that it already has. */
   async #record(
     { admission, save }: Slot,
     participant: Participant,
@@ -214,7 +214,7 @@ export class ParticipantGuard {
     }
   }
 
-  /** A queue's markers are stored in another partition, so its leader's election does not order them. */
+  /** Not for queues: their markers are in another partition, so a leader election does not order them. */
   #admitsEarly({ kind }: Participant): boolean {
     return kind !== 'queue';
   }
@@ -230,7 +230,8 @@ export class ParticipantGuard {
     const trustedEpoch = Math.max(coordinator.leaderEpoch, markerEpoch);
     if (claim.verifyOnly) return this.#record(slot, participant, claim, trustedEpoch);
     const recorded = this.#record(slot, participant, claim);
-    // If this broker is the coordinator, one crash could lose both the record and the means to repeat it.
+    // No early admission if this broker is the coordinator: one crash could lose both the coordinator's
+    // record and this broker's means to repeat it.
     if (coordinator.leader === nodeId) return recorded;
     const previewed = this.#ask(participant, claim, { trustedEpoch, isPreview: true }).then(
       (number) =>
@@ -292,7 +293,7 @@ function stillHolds({ store }: Slot, before: Slot, writes: UnresolvedWrites): bo
 function awaitingMarker(): HighwaterError {
   return new HighwaterError(
     'CONCURRENT_TRANSACTIONS',
-    "the outcome of the producer's previous transaction has yet to arrive",
+    "the commit or abort marker of the producer's previous transaction has not arrived yet; retry",
   );
 }
 

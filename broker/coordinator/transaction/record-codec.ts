@@ -36,7 +36,7 @@ export function decodeTransactionRecord(
   return state && { transactionalId, state };
 }
 
-/** For a state that `encodeTransactionRecord` has accepted, or that came from the log. */
+/** Does not validate, so the state must have passed `encodeTransactionRecord` or come from the log. */
 export function encodeTransactionState(state: TransactionState): readonly Uint8Array[] {
   return StoredTransaction.encode({ version: formatVersion, ...state });
 }

@@ -43,7 +43,7 @@ import { decodeTransactionRecord, encodeTransactionRecord } from './record-codec
 import { TransactionTable } from './transaction-table.ts';
 
 export interface TransactionCoordinatorOptions extends CoordinatorOptions {
-  /** Holds the IDs. `pool` holds their unfinished transactions. */
+  /** The memory pool for transactional IDs. Their unfinished transactions are charged to `pool` instead. */
   readonly idPool: StatePool;
   onClosed(): void;
   readonly logger: Logger;
@@ -86,7 +86,6 @@ interface VerifyRequest extends EnlistRequest {
 
 type Decide = (state: TransactionState | undefined, context: TransitionContext) => Transition;
 
-/** Selects the IDs of a listing. */
 export interface IdSelection {
   readonly after: string;
   readonly isUnfinishedOnly: boolean;
@@ -108,19 +107,18 @@ function stateMachine(idPool: StatePool): StateMachine<TransactionTable, Transac
 }
 
 /**
- * Markers in flight per transaction, so that a wide one leaves link capacity for others. Each
- * further set of this many takes two round trips, for which the commit does not wait.
+ * The most markers in flight per transaction, so that one with many partitions leaves link capacity for
+ * others. Each further set of markers takes two more round trips, but the commit does not wait for them.
  */
 const markerConcurrency = 128;
 
-/** The transactional IDs of one `__transactions` partition. */
+/** Coordinates the transactions of the transactional IDs in one `__transactions` partition. */
 export class TransactionCoordinator extends Coordinator<TransactionTable, TransactionRecord> {
   readonly #options: TransactionCoordinatorOptions;
   readonly #stop = new AbortController();
   readonly #connections: ConnectionFence;
   /** When each open transaction times out, on the monotonic clock. */
   readonly #deadlines = new Map<string, { readonly number: number; readonly atMs: number }>();
-  /** By `completionKey`. */
   readonly #completions = new Map<string, Completion>();
   readonly #additions = new Map<
     string,
@@ -166,8 +164,9 @@ export class TransactionCoordinator extends Coordinator<TransactionTable, Transa
   }
 
   /**
-   * Like `enlist`, for a participant. If it was added before and trusts this coordinator's epoch, no
-   * proof of leadership is needed. A preview does not even wait for that addition to commit.
+   * Like `enlist`, but called by a participant. If the participant was already added and trusts this
+   * coordinator's epoch, no proof of leadership is needed. With `isPreview`, the addition may be
+   * uncommitted.
    */
   async verify(id: string, request: VerifyRequest): Promise<number> {
     const { clock, log } = this.#options;
@@ -436,7 +435,7 @@ export class TransactionCoordinator extends Coordinator<TransactionTable, Transa
     this.#options.counters[isCommit ? 'committed' : 'aborted']++;
     this.#completions.delete(completionKey(id, number));
     this.#store(id, finishTransaction(state, this.#context().wallMs));
-    // The record that opens a waiting transaction shares a batch with this one.
+    // Wake waiters now, so that the record that opens the next transaction shares a batch with this one.
     for (const wake of completion.waiters) wake();
   }
 

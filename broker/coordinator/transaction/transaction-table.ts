@@ -1,9 +1,10 @@
 /**
  * The transactional IDs of one `__transactions` partition.
  *
- * Only an ID with an unfinished transaction is an object. An idle one must be remembered for days, so
- * that it fences its former producers (rule idle-ids-keep-state), and Flink leaves one behind for every subtask and
- * checkpoint. So every ID has an entry in a `PackedMap`, which an object hides while there is one:
+ * An idle ID must be remembered for days to fence its former producers (rule idle-ids-keep-state), and Flink
+ * leaves one behind for every subtask and checkpoint. To save memory, every ID is stored as bytes in a
+ * `PackedMap`. While an ID has an unfinished transaction, its current state is an object in `#unfinished`,
+ * which takes precedence over the packed entry. A packed entry has this layout:
  *
  * | bytes | field |
  * |---|---|
@@ -34,13 +35,13 @@ const stateAt = 16;
 export class TransactionTable {
   readonly #pool: Pick<StatePool, 'replace'>;
   readonly #ids = new PackedMap();
-  /** Whether each idle ID's last transaction committed, by its writer. */
+  /** Whether each idle ID's last transaction committed, keyed by the producer ID and epoch that wrote it. */
   readonly #outcomes = new PackedMap();
   readonly #unfinished = new Map<string, TransactionState>();
-  /** By the writers of each unfinished state, because a partition's log has no transactional IDs. */
+  /** The unfinished states by producer ID, because a partition's log has no transactional IDs. */
   readonly #byWriter = new Map<ProducerId, TransactionState>();
 
-  /** Kept only for IDs that exist. */
+  /** The accept time of each ID's newest connection. Setting it for an unknown ID has no effect. */
   readonly connections: NewestConnections = {
     get: (id) => {
       const connectedMs = this.#ids.get(Buffer.from(id))?.readDoubleBE();
@@ -49,7 +50,6 @@ export class TransactionTable {
     set: (id, connectedMs) => this.#ids.get(Buffer.from(id))?.writeDoubleBE(connectedMs),
   };
 
-  /** Every ID is charged to `pool`. */
   constructor(pool: Pick<StatePool, 'replace'>) {
     this.#pool = pool;
   }
@@ -117,7 +117,7 @@ export class TransactionTable {
   }
 }
 
-/** Takes the connection from the ID's previous entry. Only the object of an unfinished state has participants. */
+/** Encodes an entry, keeping the previous entry's connection time. Participants stay only in `#unfinished`. */
 function pack(state: TransactionState, previous: Buffer | undefined): Buffer {
   const header = Buffer.allocUnsafe(stateAt);
   header.writeDoubleBE(previous?.readDoubleBE() ?? Number.NaN);

@@ -17,7 +17,7 @@ type SizedRequest = wire.WorkRequest & { readonly encodedBytes?: number };
 
 const defaultMaxRecords = 500;
 const defaultMaxBytes = 1024 * 1024;
-/** The promises and timers of a call that waits, however small its request. */
+/** The estimated memory of a waiting call's promises and timers, charged in addition to its request. */
 const callBytes = 2_048;
 const { deliveryService } = wire;
 
@@ -43,7 +43,7 @@ export function registerDeliveryService(router: MethodRouter, api: BrokerApi): v
       );
       return new WorkSession<SizedRequest>(stream, unread, async (request) => {
         const bytes = callBytes + (request.encodedBytes ?? 0) + estimateDecodedBytes(request);
-        const account = reserveShare(streamedRequests, context, bytes, 'in the calls of workers');
+        const account = reserveShare(streamedRequests, context, bytes, 'held by worker requests');
         return serveCall(api, context, request).finally(() => account.close());
       });
     },
@@ -59,7 +59,7 @@ export function registerDeliveryService(router: MethodRouter, api: BrokerApi): v
 function unreadError(): HighwaterError {
   return new HighwaterError(
     'OVERLOADED',
-    `workers have left ${limits.maxRpcUnreadResponseBytes} bytes of responses unread, and this connection the most; read responses as they arrive`,
+    `the broker cancelled this stream because unread responses to workers exceed its limit of ${limits.maxRpcUnreadResponseBytes} bytes, and this connection is among those with the most unread bytes; read responses as they arrive`,
     { outcome: 'maybe-written' },
   );
 }
@@ -72,7 +72,7 @@ async function serveCall(
   if (call === undefined)
     throw new HighwaterError(
       'INVALID_REQUEST',
-      'the request has no call; set receive or acknowledge',
+      'the WorkRequest has no call; set its "receive" or "acknowledge" field',
     );
   return api.admission.serveOnStream<wire.WorkResponse['result']>(
     methodLabel(deliveryService[call.kind]),

@@ -1,8 +1,8 @@
 /**
- * Serves the calls on one worker's stream. They overlap, and each gets the response that its unary
- * call would get. A call counts as in flight until its response has been sent, so a client that does
- * not read is soon no longer read from. Its unread responses also count towards a limit for all
- * streams, because it can open thousands.
+ * Serves the calls on one worker's stream. Calls run concurrently, and each gets the same response as the
+ * unary RPC. A call counts as in flight until its response has been sent, so the broker soon stops reading
+ * from a client that does not read its responses. Unread responses also count towards a limit shared by all
+ * streams, because a client can open thousands of them.
  *
  * The stream ends cleanly only after every accepted call has a response, and accepts none after that.
  */

@@ -127,7 +127,6 @@ export function requestPath(request: IncomingMessage): string {
   return (request.url ?? '/').split('?', 1)[0] ?? '/';
 }
 
-/** Throws INVALID_REQUEST if the request's target is not a URL. */
 export function requestUrl({ url = '/' }: IncomingMessage): URL {
   const base = 'http://localhost';
   if (URL.canParse(url, base)) return new URL(url, base);

@@ -38,9 +38,9 @@ interface Request {
 type State =
   /** The next request is incomplete. */
   | { readonly kind: 'receiving' }
-  /** It waits for earlier requests, for the client to read, or for the produce quota. */
+  /** The request waits for earlier requests, for the client to read, or for the produce quota. */
   | { readonly kind: 'waiting'; readonly request: Request }
-  /** It has been passed to the scheduler. `drop` is set if it waits there for its turn. */
+  /** The scheduler has the request. `drop` cancels it, and is set only while it waits for its turn. */
   | { readonly kind: 'scheduled'; readonly request: Request; drop: (() => void) | undefined }
   /** No more requests start, and the connection closes after the last response. */
   | { readonly kind: 'ending' }
@@ -132,7 +132,6 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#close(new HighwaterError('CANCELLED', reason));
   }
 
-  /** The complete request that has not started yet. */
   get #next(): Request | undefined {
     return 'request' in this.#state ? this.#state.request : undefined;
   }
@@ -239,7 +238,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     else this.#close(this.#timeoutError());
   }
 
-  /** Undefined for an idle connection, whose timeout is no problem. */
+  /** The error to close with after a timeout. Undefined for an idle connection, which closes normally. */
   #timeoutError(): HighwaterError | undefined {
     if (!this.sasl.hasAuthenticated) {
       const message = `the client did not authenticate within ${limits.maxKafkaAuthenticationMs} ms`;
@@ -250,7 +249,8 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
   }
 
   #evict(): void {
-    const message = 'the memory for clients is full, and this connection used the most';
+    const message =
+      "the broker's memory for requests or unread responses is full, and this connection is among its largest users; send fewer or smaller requests at once, and read responses as they arrive";
     this.#close(new HighwaterError('OVERLOADED', message));
   }
 
@@ -259,7 +259,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#close(HighwaterError.from(thrown));
   };
 
-  /** Drops the request that has not started. */
+  /** Changes to `state`, and drops the request that has not started, if there is one. */
   #leaveFor(state: State): void {
     if (this.#state.kind === 'scheduled') this.#state.drop?.();
     this.#state = state;

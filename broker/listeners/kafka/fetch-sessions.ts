@@ -36,18 +36,17 @@ interface OpenSession {
   rackId: string;
 }
 
-/** A session for the length of one request. */
+/** One request's view of its fetch session. */
 export interface SessionTurn {
   readonly sessionId: number;
   readonly reads: ReadSet<SessionPartition>;
-  /** The partitions that the request lists. */
   readonly listed: readonly SessionPartition[];
 }
 
 export class FetchSessions {
   readonly #api: BrokerApi;
   readonly #cache: SessionCache<OpenSession>;
-  /** The sessions in the cache. A connection stays as a key once it is being watched. */
+  /** Each connection's cached session. An entry without a session records that a close listener is set. */
   readonly #byPeer = new WeakMap<KafkaPeer, OpenSession | undefined>();
   #lastId = 0;
 
@@ -117,7 +116,7 @@ export class FetchSessions {
 
   #keep(session: OpenSession): void {
     const { peer, state } = session;
-    // A session could otherwise collect more partitions than a response has time for.
+    // Incremental requests could otherwise grow a session beyond the partition limit of one request.
     if (state.size > maxRequestElements(fetchApi, this.#api.routing.partitionCount))
       return this.#evict(session);
     this.#byPeer.set(peer, session);

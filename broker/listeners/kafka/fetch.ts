@@ -55,7 +55,7 @@ export function registerFetch(router: KafkaRouter, api: BrokerApi, sessionBytes:
     fail(error, request, { peer }) {
       const { topics, sessionId, sessionEpoch } = request;
       sessions.end(peer);
-      // An incremental request may list no partition to fail. The client repeats it in full.
+      // An incremental request may list no partition to put the error on, so ask for a full request.
       if (!isFullFetch(request)) return { errorCode: kafkaErrors.FETCH_SESSION_ID_NOT_FOUND };
       return {
         // The next request finds that the session is gone. ID 0 would make franz-go give up on sessions.
@@ -91,7 +91,7 @@ async function fetch(
       results.set(entry, emptyPartition(read, api.admission.topicDenial(context, 'read', read)));
       return undefined;
     }
-    // A redirect would not end a wait that has begun, and so would delay the records.
+    // Do not redirect a fetch that is already waiting: it would go on waiting, and delay the records.
     if (request.rackId === '' || isLate) return read;
     const redirectTo = api.routing.nearbyFollower(read, request.rackId);
     // An empty range is authorized and reports the partition's offsets, but reads nothing.

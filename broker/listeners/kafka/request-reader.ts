@@ -2,8 +2,8 @@
  * The receiving side of a Kafka connection: splits its bytes into requests, and accounts for their
  * memory until they start.
  *
- * A request that is too large for the shared budget needs a reservation. It gets one only when it is
- * the connection's oldest, and keeps it until its response.
+ * A request that is too large for the shared budget must reserve its memory. It can do so only once it is
+ * the connection's oldest request, and keeps the reservation until it has its response.
  */
 import { FrameReader } from '../../../proto/kafka/frame-reader.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -72,7 +72,6 @@ export class RequestReader {
     this.#memory.set(this.#frames.memoryBytes + (isReserved ? 0 : waitingBytes));
   }
 
-  /** Called when the oldest request has its response. */
   releaseReservation(): void {
     const large = this.#large;
     this.#large = undefined;

@@ -103,7 +103,7 @@ export class ResponseQueue {
     if (request !== undefined) request.borrowed = buffers;
   }
 
-  /** Discards the responses from now on. */
+  /** Discards all further responses, because the client has gone. */
   disconnect(): void {
     this.#socket = undefined;
     this.#memory.responses.close();

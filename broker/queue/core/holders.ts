@@ -15,9 +15,9 @@ interface Delivery {
   readonly number: number;
   /** An earlier leader began it, and the worker has not shown yet that it arrived. */
   readonly isUnclaimed: boolean;
-  /** The worker asked for it ahead of its handlers, and has not renewed it as running. */
+  /** The worker fetched the delivery before it had a free handler, and has not yet reported it as running. */
   readonly isPrefetched?: boolean | undefined;
-  /** The worker has renewed it, and so has said whether it is running. */
+  /** The worker has renewed the delivery at least once, and so has reported whether it is running. */
   readonly isRenewed?: boolean;
 }
 

@@ -16,8 +16,9 @@ export interface RateShare extends QueueRate {
 }
 
 /**
- * A turn lasts at least this long, so that workers can use it despite the latency of their requests.
- * A longer one would allow larger bursts, so a lone worker that is farther away stays below the limit.
+ * A turn lasts at least this long, so that workers can use it despite the latency of their requests. A
+ * longer turn would allow larger bursts. The cost is that a single worker with more latency misses some
+ * turns.
  */
 const minTurnMs = 100;
 

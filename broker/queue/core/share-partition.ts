@@ -121,7 +121,7 @@ export interface ListedRecord {
   readonly dueMs?: number | undefined;
   /** Set for a record that a worker holds. */
   readonly memberId?: string | undefined;
-  /** That worker has not reported yet that it started the record. */
+  /** Set if the worker has prefetched the record, and has not yet reported starting it. */
   readonly isPrefetched?: boolean | undefined;
 }
 
@@ -323,9 +323,9 @@ export class SharePartition {
   }
 
   /**
-   * The most that a demand with prefetch gets: an equal share with its rivals, within half of the locks,
-   * so that a worker that stalls with it cannot stall the partition. One record is always allowed,
-   * because a handler may have become free while the request waited.
+   * The most records that a prefetching worker gets: an equal share with the other waiting workers, and
+   * within half of `maxInFlight`, so that one stalled worker cannot stall the partition. One record is
+   * always allowed, because a handler may have become free while the request waited.
    */
   #prefetchLimit(rivals: number): number {
     const { ready, held } = this.counts;
@@ -476,7 +476,7 @@ export class SharePartition {
     });
   }
 
-  /** Those of some records beyond the scan offset that a scan would find in a state. */
+  /** Like `list`, for records beyond the scan offset: selects those that a scan would put in `state`. */
   listUnscanned(state: ListedState, records: readonly ScannedRecord[]): ListedRecord[] {
     return records
       .filter(({ dueMs }) => state === (dueMs > this.#time.wallMs ? 'delayed' : 'waiting'))
@@ -755,13 +755,13 @@ export class SharePartition {
   }
 
   /**
-   * Decides how many attempts an abandoned record has used. It keeps its last one if another record
-   * may have killed the worker. A suspect is charged nothing while it has company, and for every
-   * crash so far once it is alone. A prefetched record may never have started, and is charged nothing
-   * either. It may also be the cause, so the crash still counts towards making it a suspect.
+   * Decides how many attempts a record has used after its worker vanished. The record keeps its last attempt
+   * if another record may have caused the crash. A suspect (see `SuspectGroup`) is not charged if it was
+   * held with other suspects; held alone, it is charged for every crash so far. A prefetched record may
+   * never have started, so it is not charged either, but the crash still counts towards making it a suspect.
    *
-   * Until its first renewal, a record may be waiting behind one from another partition, or have just
-   * finished before it. So it keeps its last attempt even if its worker held no other record here.
+   * Until its first renewal, a record may be waiting behind one from another partition, or may have finished
+   * just before that one ran. So it keeps its last attempt even if its worker held no other record here.
    */
   #attemptsAfterCrash(row: Row, group: SuspectGroup | undefined): number {
     const limit = this.#policy.attempts;

@@ -205,8 +205,8 @@ export function decideWrite(
   const head = headOfSession(store, request);
   const { share, sequence, position = head.position } = request;
   if (sequence <= head.sequence) return [];
-  // This write has overtaken another, and will be repeated. Or an unclean election in `__queues` has
-  // lost one, and the leader must load what is left.
+  // An earlier write is missing. Either this write overtook it and will be sent again, or an unclean election
+  // in `__queues` lost it and the leader must reload the state.
   if (sequence > head.sequence + 1) throw fenced();
   const stored = store.blocks.get(share);
   const changed = request.blocks.filter(

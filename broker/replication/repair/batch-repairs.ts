@@ -40,7 +40,7 @@ export interface BatchRepairsOptions {
   copyBatches(node: NodeId, request: CopyBatchesRequest): Promise<CopyBatchesResponse>;
 }
 
-/** The broker's replicas. */
+/** What repairs need from the component that hosts this broker's replicas. */
 interface RepairHost {
   readonly clock: Clock;
   /** Undefined once the broker is stopping. */
@@ -64,7 +64,7 @@ interface Job {
 const retryBackoff = { minMs: 500, maxMs: 300_000 };
 /** Each attempt holds up to a few tens of megabytes. */
 const maxConcurrentAttempts = 4;
-/** Attempts that follow each other without a pause. A disk that damages every write needs a limit. */
+/** The most attempts in a row without a pause. A disk that damages every write would otherwise loop forever. */
 const maxRounds = 8;
 /** Stands for remote storage among the sources of a copy. No node has this ID. */
 const bucket = 0 as NodeId;
@@ -78,7 +78,6 @@ const noCopy: CopyBatchesResponse = {
 };
 
 export class BatchRepairs {
-  /** The batches copied since start-up, for metrics. */
   repairedBatches = 0;
   readonly #options: BatchRepairsOptions;
   readonly #host: RepairHost;
@@ -128,7 +127,7 @@ export class BatchRepairs {
     this.#jobs.clear();
   }
 
-  /** Responds to another replica. */
+  /** Serves another replica's request for copies of batches. */
   async serve(request: CopyBatchesRequest): Promise<CopyBatchesResponse> {
     const log = this.#host.image() && this.#options.logs.get(request);
     if (log === undefined) return noCopy;
@@ -272,7 +271,7 @@ export class BatchRepairs {
   }
 }
 
-/** The bucket is known to have this log's own batches only as far as local retention may go. */
+/** Copies batches from remote storage. Only those below `deletableEnd` are known to match this log. */
 async function copyUploaded(
   remote: RemoteTier,
   { offset: from, maxBytes }: Pick<CopyBatchesRequest, 'offset' | 'maxBytes'>,

@@ -80,9 +80,9 @@ export class RepairAttempt {
   }
 
   /**
-   * Repairs the segments that overlap `suspected` and the active one, without which the log cannot be
-   * loaded, and returns the ranges that remain, oldest first.
-   * After `changed`, only another attempt can tell what remains. Undefined means that it must wait.
+   * Repairs the segments that overlap `suspected`, and the active segment, which is needed to load the log.
+   * Returns the ranges that are still damaged, oldest first. Returns `changed` if the files have changed, so
+   * that another attempt must find what remains, and undefined if the repair has to wait.
    */
   async run(suspected: readonly Span[]): Promise<UnrepairedRange[] | 'changed' | undefined> {
     const { leader } = this.#peers;
@@ -141,7 +141,7 @@ export class RepairAttempt {
     return ranges;
   }
 
-  /** A copy that cannot be spliced is of use only if a replacement can succeed. */
+  /** Returns why a range stays damaged. `unusable` is kept only if replacing the whole segment could succeed. */
   async #finalObstacle(range: UnrepairedRange): Promise<Obstacle> {
     if (range.obstacle !== 'unusable') return range.obstacle;
     if (await this.#leadsNowhere(range)) return 'not-on-leader';
@@ -200,7 +200,7 @@ export class RepairAttempt {
       await this.#files.readBytes({ segment, position: 0 }, position),
       copies,
     );
-    // Compaction makes replicas differ, so there a difference shows nothing.
+    // Compacted replicas can legitimately differ, so a difference between them is no evidence of damage.
     const mayDiffer = this.#isCompacted || copies.some(({ isCompacted }) => isCompacted);
     return mayDiffer && verdict !== 'confirmed' ? 'unconfirmed' : verdict;
   }

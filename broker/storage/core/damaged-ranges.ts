@@ -52,7 +52,10 @@ export interface DamagedRange {
 /** The unit in which disks lose and misplace writes. */
 export const diskBlockBytes = 4096;
 
-/** All logs begin at offset 0, so another log's first block is valid here, up to the batch that leaves it. */
+/**
+ * Whether a position is in a log's first disk block. All logs begin at offset 0, so another log's first block
+ * would look valid if it were written here by mistake.
+ */
 export function isInFirstBlock(segmentBase: Offset, position: number): boolean {
   return segmentBase === 0 && position <= diskBlockBytes;
 }
@@ -90,7 +93,7 @@ export function intactRuns(
 /** A run amid damage counts only if neither one misplaced block nor one wrong offset explains it. */
 function isCredible(segment: ExpectedSegment, run: BatchRun): boolean {
   if (run.endPosition === segment.bytes && run.to === segment.endOffset) return true;
-  // With all of the segment's offsets but not all of its bytes, a first block is another log's.
+  // A first block that covers all of the segment's offsets but not all of its bytes is from another log.
   if (run.to === segment.endOffset && isInFirstBlock(segment.baseOffset, run.endPosition))
     return false;
   if (run.position === 0 && run.first.baseOffset === segment.baseOffset) return true;

@@ -149,9 +149,9 @@ export class PackedProducerTable {
   /** Entries before `#first` have been removed, as have those in `#removed`. */
   #first = 0;
   #end: number;
-  /** One bit for every 16 bytes, which is less than the shortest entry. */
+  /** A bitmap of removed entries by position. One bit per 16 bytes is enough, since every entry is longer. */
   #removed: Uint8Array | undefined;
-  /** How many of the oldest entries `#first` has yet to pass. That needs the bytes. */
+  /** How many evicted entries `#first` has yet to skip. Skipping has to wait until the bytes are in memory. */
   #evicted = 0;
 
   /** Clients choose their IDs. Whoever knows `seed` can make them collide, which slows lookups. */

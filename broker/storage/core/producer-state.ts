@@ -12,8 +12,8 @@
  *
  * A producer with an open transaction neither expires nor is evicted.
  *
- * A producer moves from an object to packed bytes, and with the next snapshot to bytes that need not
- * stay in memory. `log/producer-memory.ts` decides when. No verdict depends on where it is
+ * To save memory, a producer's state is packed from an object into bytes, which can be freed once a snapshot
+ * has saved them. `log/producer-memory.ts` decides when. Sequence checks give the same result in every form
  * (rule memory-changes-no-verdict).
  */
 

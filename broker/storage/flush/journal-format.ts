@@ -166,7 +166,7 @@ const maxBlocks =
  *
  * Journal files are reused, so stale record data follows the newest block, and a producer could
  * craft it to look like a valid block. Each directory therefore counts from a secret random
- * sequence, and recovery trusts only blocks near it (bad-input case rule fake-journal-blocks).
+ * sequence, and recovery trusts only blocks near it (rule fake-journal-blocks).
  */
 export function secretSequence(next: number, random: Random): number {
   if (next >= minSecretSequence) return next;

@@ -131,7 +131,7 @@ async function verifyLog(
   const end = metadata.checkpointEnd.offset;
   if ((next ?? metadata.logStartOffset) < end)
     addProblem(
-      `the log ends at offset ${next ?? metadata.logStartOffset}, but was stored up to ${end}`,
+      `the log ends at offset ${next ?? metadata.logStartOffset}, but its checkpoint says that it reached offset ${end}`,
     );
 }
 

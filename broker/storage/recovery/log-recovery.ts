@@ -96,7 +96,7 @@ export async function recoverLog(
       (mayHaveEnd && !isReachable
         ? await scanPastDamage(context, log, beforeCheckpointSegment(known), true)
         : undefined) ?? (await scanPastDamage(context, log, tail, mayHaveEnd && isReachable));
-    // If the damage defeats even that, it is truncated after all.
+    // If the log cannot be recovered with the damage left in place, fall through and truncate it.
     const report =
       holed && (await commitRecovery(context, logFolder, holed).catch(ignoreUnreadable));
     if (report !== undefined) return report;
@@ -123,7 +123,7 @@ export async function recoverLog(
   });
 }
 
-/** Verifies the log from the checkpoint end of `from`, rewriting it from that of `known`. */
+/** Verifies the log from `from.checkpointEnd` on, and rewrites the part after `known.checkpointEnd`. */
 async function scan(
   context: LogContext,
   from: LogMetadata,

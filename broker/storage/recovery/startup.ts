@@ -35,7 +35,6 @@ const maxConcurrentStats = 32;
 export interface StartedStorage {
   readonly context: LogContext;
   readonly recovered: readonly RecoveryReport[];
-  /** The number of logs in `quarantine/`. */
   readonly quarantined: number;
 }
 

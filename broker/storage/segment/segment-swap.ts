@@ -10,9 +10,9 @@
  * A crash before the commit point leaves the old segments. After it, `finishSwaps` completes the
  * swap.
  *
- * A repair may bring several `.copied` files, which all carry the end offset of the last. Renaming
- * the first to `.commit` is their commit point. They then become `.swap` files, that one last, and
- * are swapped in oldest first.
+ * A repair can install several `.copied` files at once, all named with the end offset of the last. The commit
+ * point is the rename of the first to `.commit`. All are then renamed to `.swap`, the `.commit` file last, and
+ * swapped in oldest first.
  */
 import { FileSystemError } from '../disk/file-system.ts';
 import {

@@ -1,13 +1,12 @@
 /**
  * Decides how many jobs a worker requests ahead of its handlers, and when it gives them back.
  *
- * A prefetched job saves a round trip, but no other worker can have it, and a broker cannot take it
- * back, because it may have started. So a worker requests only what its handlers should start within
- * a moment, and gives back what they have not.
+ * A prefetched job saves a round trip, but no other worker can have it, and a broker cannot take it back,
+ * because it may have started. So a worker requests only what its handlers should start very soon, and gives
+ * back the rest. A "suspect" is a job that may have crashed a worker, and is never prefetched.
  */
 import type { Demand } from './receive-plan.ts';
 
-/** The state of a worker's handlers. */
 export interface Load {
   readonly freeHandlers: number;
   /** The jobs that wait for a handler. */
@@ -24,7 +23,7 @@ export interface Supply {
     | undefined;
 }
 
-/** It is the delay of other workers that this limits, so it does not grow with the round trip. */
+/** How long a prefetched job may wait for a handler. Fixed, because it limits the delay to other workers. */
 const maxWaitMs = 250;
 /** One request brings at most this much work, so that its last job starts before `maxWaitMs`. */
 const horizonMs = 200;
@@ -32,11 +31,11 @@ const horizonMs = 200;
 const maxJobsPerRequest = 256;
 /** One fast job says little about the next, so each allows only a few more to be prefetched. */
 const growthPerJob = 4;
-/** A shorter block of the event loop, such as a garbage collection, delays other workers only for a moment. */
+/** Shorter stalls of the event loop, such as garbage collections, barely delay other workers and are ignored. */
 const minBlockMs = 500;
-/** After a block, the worker does without prefetch until that has cost it this many times as long. */
+/** After a stall, prefetch stays off until handlers have waited for jobs this many times the stall's length. */
 const penaltyPerBlockedMs = 20;
-/** The process may have been suspended for hours. */
+/** Caps the penalty, because a stall can be a process that was suspended for hours. */
 const maxPenaltyMs = 600_000;
 
 export class Prefetch {
@@ -111,7 +110,7 @@ export class Prefetch {
     return { needed, prefetch: isSuitable && isUseful ? this.#adaptive(load.buffered) : 0 };
   }
 
-  /** Requests the work of two round trips, once that of only one is left. */
+  /** Returns two round trips' worth of jobs to request, or 0 while more than one round trip's worth is buffered. */
   #adaptive(buffered: number): number {
     const jobMs = this.#jobMs ?? Infinity;
     if (jobMs > horizonMs) return 0;

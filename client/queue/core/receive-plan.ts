@@ -6,7 +6,7 @@
  * every free slot and starve the others. Those leaders therefore take turns and share the demand.
  */
 
-/** A number of records. */
+/** How many records a worker wants. */
 export interface Demand {
   /** Those that free handlers would start at once. */
   readonly needed: number;

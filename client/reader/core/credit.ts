@@ -12,8 +12,8 @@ export interface CreditHolder {
 }
 
 /**
- * Credit that waits to be granted is missing from the link. Beyond this round trip, that costs more
- * than the messages of smaller grants do.
+ * Above this round trip, credit is granted in smaller steps. On a long link, holding credit back costs more
+ * throughput than the extra messages do.
  */
 const distantMs = 10;
 

@@ -22,8 +22,8 @@ const maxPerPlan = 100;
 const resolutionMs = 1_000;
 
 /**
- * Where a new holder continues. Its expression may be a different one, so it applies only from now,
- * or from the first occurrence that its predecessor missed. A clock that is behind repeats nothing.
+ * Returns where an instance that takes over a schedule continues. Its cron expression may differ, so it applies
+ * only from now or from the first missed occurrence. Nothing repeats, even if its clock is behind.
  */
 export function resume(
   stored: SchedulePosition | undefined,

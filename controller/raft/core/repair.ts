@@ -64,7 +64,7 @@ export function onRepairChunk(ctx: StepContext, message: Envelope, chunk: Repair
   adoptTerm(ctx, message.term);
   const before = snapshotSoFar(ctx.state);
   const isSame = before?.head.checksum === head.checksum;
-  // Peers may have different snapshots. Only the member's own, which may be beyond repair, gives way.
+  // Peers may have different snapshots. Switch only away from the member's own, which may be beyond repair.
   const isOwn = before?.head.checksum === salvaged.snapshot?.head.checksum;
   if (isSame ? chunk.offset !== before.received : chunk.offset > 0 || (before && !isOwn)) return;
   const incoming = withOwnChunks(withChunk(before, chunk), salvaged.snapshot);

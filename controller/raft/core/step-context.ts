@@ -49,7 +49,7 @@ export function setProgress(ctx: StepContext, id: VoterId, progress: Progress): 
   invariant(role !== undefined, 'follower progress must be read only on the Raft leader');
   invariant(
     progress.mode === 'snapshot' || progress.match < progress.next,
-    'next lies beyond match',
+    "a follower's next index must be above its match index",
   );
   patchLeader(ctx, { progress: new Map(role.progress).set(id, progress) });
 }

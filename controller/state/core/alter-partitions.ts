@@ -299,7 +299,7 @@ function acceptIsrChange(hosted: HostedPartition, proposal: PartitionProposal): 
     partition.semiSyncMembers.length > 0 && state.semiSyncReplicas > partition.semiSyncReplicas;
   invariant(
     mayRelax || (isKept && !isRaised),
-    'elections consult fewer replicas only after settling',
+    'only a settle or close proposal may remove semi-sync members or raise their required count',
   );
   return {
     kind: 'accepted',

@@ -49,7 +49,6 @@ export interface MaintenanceOptions {
   readonly reconnectGraceMs: number;
   /** How long an election with enough reports waits for better ones, besides round trips. */
   readonly graceMs: number;
-  /** The measured round trip to a node. */
   readonly roundTripMs: (node: NodeId) => number;
   /** The maximum number of partitions per change when fencing a broker. */
   readonly fenceBatchSize: number;

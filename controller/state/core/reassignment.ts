@@ -322,7 +322,7 @@ function validateTarget(
   const shared = describeSharedMachine(image, target, without(target, wanted));
   if (shared !== undefined) return reject(shared);
   const isSame = target.length === wanted.length && target.every((node, i) => node === wanted[i]);
-  // Confirming the replicas of a displaced partition keeps it where it is.
+  // An unchanged target is allowed if there is a rack goal: it stops automatic repair from moving the replicas.
   if (isSame && partition.rackGoal === undefined)
     return reject(`the partition is already assigned, or being reassigned, to ${target.join(',')}`);
   return validateCapacity(image, { partitions: 0, replicas: target.length - wanted.length });

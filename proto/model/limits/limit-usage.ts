@@ -11,7 +11,7 @@ export interface LimitUsage {
   readonly scope: 'cluster' | 'node' | 'principal' | 'address' | 'queue';
   /** The name of the principal, address or queue. */
   readonly name?: string;
-  /** Completes "its limit of 100", as in `client connections`. */
+  /** The words that follow "its limit of 100" in a message, such as `client connections`. */
   readonly unit: string;
   readonly used: number;
   readonly max: number;

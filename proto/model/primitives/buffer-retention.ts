@@ -126,8 +126,8 @@ export class RetentionDebt {
 let closedPort: InstanceType<typeof MessageChannel>['port1'] | undefined;
 
 /**
- * Frees a large buffer that nothing else refers to, which leaves all views of its memory empty. As
- * garbage it would bring on minor collections, and live batches that survive two need a full one.
+ * Frees a large buffer at once, leaving all views of its memory empty. Nothing else may use it. Left to the
+ * garbage collector, it would cause minor collections, and live batches that survive two need a full one.
  */
 export function freeBuffer({ buffer, length }: Buffer): void {
   // A smaller one may be part of Node's pool. Some test environments hide the class.

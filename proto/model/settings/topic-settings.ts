@@ -458,7 +458,7 @@ export function findLimitConflict(settings: TopicSettings): string | undefined {
 /** Where schedules store their positions, unless they name another topic. */
 export const defaultStateTopic = 'highwater.schedules';
 
-/** Whether the topic's records claim that other logs have something, as the offsets of a group do. */
+/** Whether the topic records progress through other topics, as a group's committed offsets do. */
 export function holdsProgress(name: string, settings: TopicSettings): boolean {
   return settings.compacts && (settings.isMarkedAsProgress || name === defaultStateTopic);
 }

@@ -49,7 +49,7 @@ export interface AdmittedCall {
   readonly account: BudgetAccount;
 }
 
-/** A count for this tick, by connection and by principal or none (''). */
+/** Counts for this tick, keyed by connection and by principal name ('' if not signed in). */
 type TickCounts = Map<Session | string, number>;
 type FloodTiers = readonly { readonly total: number; readonly perConnection: number }[];
 
@@ -59,8 +59,8 @@ interface Connection {
 }
 
 /**
- * A full listener serves these calls in the room that it keeps for signing in, so that an operator can
- * still check and change the cluster. Their connections keep their deadline.
+ * A listener at its connection limit still serves these calls, in the slots reserved for signing in, so that an
+ * operator can check and change the cluster. Such connections still close at the sign-in deadline.
  */
 const administrativePaths =
   /^\/(highwater\.v1\.(Admin|Metadata)Service|grpc\.health\.v1\.Health)\//;

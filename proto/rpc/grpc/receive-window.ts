@@ -104,7 +104,7 @@ export class ReceiveWindow {
     this.#resize();
   }
 
-  /** A client whose request takes seconds to arrive could otherwise not tell that from a hang. */
+  /** Pings if nothing else was sent lately, so that a client can tell a slow upload from a hung server. */
   #showProgress(atMs: number): void {
     this.#attempt(() => {
       const bytesWritten = this.#session.socket?.bytesWritten ?? Number.NaN;

@@ -6,7 +6,7 @@ import { totalLength } from '../../model/primitives/buffer-retention.ts';
 import type { ByteSocket, SocketHandlers } from '../socket.ts';
 import { formatRemoteAddress, formatSubject } from './tls.ts';
 
-/** Below a socket's high-water mark, which would also cost a turn. */
+/** The size limit of a write without a callback. Reaching the high-water mark would cost an event-loop turn. */
 const maxQuickBytes = 16_000;
 const noBytes = new Uint8Array();
 

@@ -83,7 +83,7 @@ export interface MembershipOptions {
 export const maxMembers = 2_000;
 /** A shorter session could expire in a GC pause. A longer one would hide dead members. */
 const sessionTimeoutRangeMs = { min: 1_000, max: 600_000 };
-/** Has room for a sink that lists a topic for each table of many databases. */
+/** Large enough for a sink connector that subscribes to one topic per table of many databases. */
 const maxSubscribedTopics = 10_000;
 /** Across all members: a rebalance may rewrite every member, and must fit in one batch. */
 const maxNameBytes = 2 * 1024 * 1024;

@@ -28,7 +28,7 @@ export interface Commit {
   readonly transaction?: ProducerIdentity | undefined;
   /** Increases with each commit of a member, so that a delayed retry can be detected. */
   readonly sequence?: number | undefined;
-  /** When a Kafka member's connection was accepted. It orders commits, which have no sequence there. */
+  /** When a Kafka member's connection was accepted. It orders Kafka commits, which have no `sequence`. */
   readonly connectedMs?: number | undefined;
   /** Set for offsets from a backup. Like a replay, they are charged but never refused. */
   readonly isRestore?: boolean | undefined;

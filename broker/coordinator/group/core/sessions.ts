@@ -19,7 +19,7 @@ export interface Session {
   lastSeenMs: number;
   /** When the stream closed. Undefined while it is open, or if it was never opened here. */
   disconnectedMs: number | undefined;
-  /** The round trip of the stream that closed. */
+  /** The round-trip time of the stream that closed, which extends the time to reconnect. */
   roundTripMs?: number | undefined;
   /** Set while a Kafka member must rejoin or release partitions. Its heartbeats do not extend this. */
   release?: { sinceMs: number; readonly timeoutMs: number } | undefined;
@@ -37,11 +37,9 @@ interface InheritedWait {
   lateMs: number | undefined;
 }
 
-/** How long a dynamic member has to reconnect after its stream closes, besides round trips. */
+/** How long a dynamic member has to reconnect after its stream closes. Time for round trips is added. */
 export const reconnectGraceMs = 1_200;
-/**
- * The shortest silence before a keepalive close. The margin allows for a message crossing a ping.
- */
+/** The shortest silence before a keepalive close. The margin allows for a message crossing a ping. */
 const minKeepaliveSilenceMs = limits.rpcKeepaliveTimeoutMs - 1_000;
 
 /** A coordinator that lasts less than `min` does not count, because clients could hardly find it. */

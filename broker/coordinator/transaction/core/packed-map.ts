@@ -122,7 +122,6 @@ export class PackedMap {
   }
 }
 
-/** Replaces the bytes from `from` to `to`. */
 function splice(page: Page, from: number, to: number, inserted: Buffer): void {
   const { bytes, end } = page;
   page.end += inserted.length - (to - from);

@@ -28,6 +28,7 @@ export interface MarkerOrder extends ProducerIdentity {
 }
 
 /**
+ * What a participant does with a marker, other than simply `apply` it:
  * - `ignore`: a later transaction has begun here, so the marker must have been applied.
  * - `confirm`: apply the marker only if the coordinator is still waiting for it.
  * - `too-early`: the writes of an earlier transaction have to be resolved first.
@@ -78,7 +79,7 @@ export class ProducerAdmission {
     this.#verifications++;
   }
 
-  /** Admits the transaction of a preview until a verification ends. Returns whether it did. */
+  /** Admits a transaction that is not recorded yet, until a verification ends. Returns whether it did. */
   admitEarly(writer: Writer, number: number): boolean {
     return this.#verifications > 0 && this.#admit(writer, number, false);
   }

@@ -82,12 +82,12 @@ export interface TransactionRecord {
   readonly state: TransactionState | undefined;
 }
 
-/** The memory of a packed ID, whatever its phase. Its page adds an eighth. */
+/** The memory charged for an ID's `PackedMap` entry, in any phase. An eighth is added for page overhead. */
 export function idCharge(id: string, { owner, instanceId }: TransactionState): StateCharge {
   return { owner, bytes: Math.ceil(1.125 * (100 + Buffer.byteLength(id + instanceId + owner))) };
 }
 
-/** The heap of an ID while its transaction is unfinished. Deciding its outcome adds nothing. */
+/** The heap charged for an ID's unfinished transaction. The charge does not grow at commit or abort. */
 export function transactionCharge(
   id: string,
   state: TransactionState | undefined,

@@ -123,7 +123,7 @@ export function decideEnlist(
     earlier === undefined ||
     (alsoDecided === undefined &&
       !isSameProducer(earlier.writer, state.producer) &&
-      // Both are stored in one record.
+      // One record stores the participants of both transactions, so they share the limit.
       earlier.participants.length + participants.length <= limits.maxTransactionParticipants);
   if (!canOverlap) return { kind: 'needs-markers' };
   if (participants.length > limits.maxTransactionParticipants)

@@ -13,7 +13,7 @@ import { textBytes } from '../../../../proto/model/limits/client-state.ts';
 export const fetchEpochs = { open: 0, sessionless: -1 } as const;
 
 const maxEpoch = 2 ** 31 - 1;
-/** Estimates of heap use. That of a partition includes its watch on the replica. */
+/** Estimates of heap use. A partition's estimate includes its watch on the replica. */
 const heapBytes = { session: 2_048, topic: 320, partition: 576 };
 
 /** A topic as the client names it: by name or by ID, depending on the version. */
@@ -59,7 +59,7 @@ interface SessionTopic extends NamedTopic {
 export interface SessionChange {
   /** The partitions of the request, in its order and each once. */
   readonly listed: SessionPartition[];
-  /** Those that are new, or have a new position. Some may also be `removed`. */
+  /** The partitions that are new or have a new position. Some may also be in `removed`. */
   readonly moved: SessionPartition[];
   readonly removed: SessionPartition[];
 }
@@ -90,7 +90,6 @@ export class FetchSession {
     return this.#id;
   }
 
-  /** The number of partitions. */
   get size(): number {
     return this.#size;
   }
@@ -190,7 +189,7 @@ export class FetchSession {
   }
 }
 
-/** A name cannot be mistaken for an ID, although a connection may change its version. */
+/** Prefixes a name so that it cannot collide with a topic ID, since one connection may use both. */
 function keyOf({ topic, topicId }: NamedTopic): string {
   return topic === '' ? topicId : `/${topic}`;
 }

@@ -1,7 +1,7 @@
 /**
- * Holds fetch sessions between their requests, within one budget. It refuses none. Over the budget,
- * the principal that holds the most loses its largest session, so no client can displace one that
- * asks for less. Of equal sessions, the least recently used goes.
+ * Holds fetch sessions between their requests, within one memory budget. A new session is always added. Over
+ * the budget, the principal that uses the most memory loses its largest session, so no client can displace
+ * one that uses less. Among sessions of equal size, the least recently used is evicted.
  */
 
 interface Holding<Session> {

@@ -86,8 +86,8 @@ interface Stalls {
 /** A slow disk takes this many times as long as the others. */
 const slowRatio = 5;
 /**
- * How a score moves per `afterMs`. A full disk is no guess, so it needs less time. Stalls are forgotten
- * slowly, so that they add up if they take more than a tenth of the time.
+ * How much a broker's score changes per `afterMs` in each condition. A full disk is certain, so it counts
+ * faster. The score falls slowly between stalls, so stalls add up if they take over a tenth of the time.
  */
 const rates = { slow: 1, betweenStalls: -1 / 9, full: 5, recovery: -2 } as const;
 /** `Stalls.share` averages over this many times `afterMs`. */
@@ -226,7 +226,7 @@ function trackStalls(
     return rates.slow;
   }
   stalls.calmMs += elapsedMs;
-  // A calm that is longer than any between its stalls suggests that they are over.
+  // The stalls are probably over once the disk has been fast for much longer than any gap between them.
   const isOver =
     isDegraded && !degradation.isOnProbation && stalls.calmMs > 2 * stalls.longestCalmMs;
   return isOver ? rates.recovery : rates.betweenStalls;

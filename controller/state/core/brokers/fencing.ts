@@ -128,7 +128,7 @@ interface FenceOptions {
 
 /**
  * Returns the next batch of a fence. The broker is marked as fenced last, so that no committed ISR
- * contains a fenced broker (invariant rule replica-sets-agree).
+ * contains a fenced broker (rule replica-sets-agree).
  */
 export function fence(
   image: MetadataImage,

@@ -86,7 +86,7 @@ export interface ElectionTracker {
   nextDueMs: number;
 }
 
-/** A decision takes one tick, and so does a broker's takeover of the partitions that it wins in it. */
+/** Limits event-loop stalls: a decision runs in one tick, as does a broker's takeover of the partitions it won. */
 const maxEvaluatedPerDecision = 1_000;
 
 export interface OpenElection {

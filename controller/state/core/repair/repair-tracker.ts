@@ -1,7 +1,7 @@
 /**
  * Decides when a broker is *lost*: down for so long that its replicas should be rebuilt elsewhere
- * (rule rebuild-only-lost-brokers). One that keeps restarting counts as down. A return does not reset the
- * count but runs it backwards, or a broker that is up for a moment now and then would never be repaired.
+ * (rule rebuild-only-lost-brokers). One that keeps restarting counts as down. Uptime is subtracted
+ * from the downtime instead of resetting it, or a broker that is briefly up at times would never be repaired.
  *
  * Every controller counts for itself, in memory, so a standby continues after a failover. A
  * controller that restarts counts from zero. That can only delay a repair, and it gives every broker
