@@ -56,7 +56,7 @@ export class DurableChanges {
     if (end < to && !removesAll) {
       // The log is now shorter than the core believes, so fail the replica to have it reopened.
       const message = `truncation offset ${to} is inside a batch; the log now ends at ${end}`;
-      return this.#fail('CORRUPT_LOG', new HighwaterError('INTERNAL', message));
+      return this.#fail('CORRUPT_LOG', new HighwaterError('CORRUPT_LOG', message));
     }
     // Either the log started inside a batch, or a concurrent deletion passed `to`. Nothing is left to
     // keep. A log that was closed in the meantime is left as if the process had crashed here.

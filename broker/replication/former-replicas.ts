@@ -13,11 +13,11 @@ import { type MetadataImage, partitionIdOf, partitionsOn } from '../../proto/met
 import type { NodeId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch } from '../../proto/model/offset.ts';
 import { logName } from '../storage/log-key.ts';
-import type { PartitionState } from './core/state.ts';
+import type { ReplicaState } from './core/state.ts';
 import type { InheritedState } from './partition-driver.ts';
 
 interface ClosedReplica extends TopicIdPartition {
-  readonly state: Pick<PartitionState, 'streams' | 'forfeitedEpoch'>;
+  readonly state: Pick<ReplicaState, 'streams' | 'forfeitedEpoch'>;
   readonly changes: { readonly pending: Promise<unknown> | undefined };
 }
 

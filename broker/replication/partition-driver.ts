@@ -4,7 +4,7 @@
  * protocol decisions. All work here is per batch, never per record.
  */
 
-import type { PartitionState as CommittedState } from '../../proto/metadata/records.ts';
+import type { PartitionState } from '../../proto/metadata/records.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
@@ -33,7 +33,7 @@ import type { AppendProduced, Effect, PartitionEvent, ProduceResult } from './co
 import type { Input } from './core/inputs.ts';
 import { needsTimer } from './core/leader.ts';
 import { isCoveredByLease } from './core/leadership-transfer.ts';
-import type { PartitionState } from './core/state.ts';
+import type { ReplicaState } from './core/state.ts';
 import { createPartition, step } from './core/state-machine.ts';
 import { DurableChanges } from './durable-changes.ts';
 import { validateBatches } from './follower/batch-validation.ts';
@@ -97,7 +97,7 @@ export class PartitionDriver implements Partition, Replica {
   readonly partition: PartitionNumber;
   readonly log: PartitionLog;
   /** For this folder and the simulator. Other code uses the `Partition` members. */
-  readonly state: PartitionState;
+  readonly state: ReplicaState;
   readonly reader: ReplicaReader;
   readonly status: ReplicaStatus;
   readonly subscribers: LogSubscribers;
@@ -125,7 +125,7 @@ export class PartitionDriver implements Partition, Replica {
   constructor(
     host: ReplicaHost,
     log: PartitionLog,
-    committed: CommittedState,
+    committed: PartitionState,
     inherited: InheritedState,
     onUnhealthy: (replica: PartitionDriver) => void,
   ) {
@@ -216,14 +216,15 @@ export class PartitionDriver implements Partition, Replica {
   }
 
   appendMarker(marker: TransactionMarker, deadlineMs: number): Promise<ProduceResult> {
-    const batch = encodeMarker(marker, Math.floor(this.#node.clock.wall()));
-    const producers = this.log.producers.current;
-    // A marker of an outdated epoch must not end a transaction of a later one. Its own transaction has
-    // already ended, so it counts as a duplicate that waits for the log to be committed.
-    const isOutdated = marker.producerEpoch < (producers?.epochOf(marker.producerId) ?? 0);
-    const verdict = producers && (isOutdated ? duplicateBelow(this.log.logEndOffset) : fresh);
-    const write = { batch, header: oneRecord, verdict, acks: 'all', deadlineMs } as const;
-    return new Promise((resolve) => this.produce(write, resolve));
+    return new Promise((resolve) => {
+      const batch = encodeMarker(marker, Math.floor(this.#node.clock.wall()));
+      const producers = this.log.producers.current;
+      // A marker of an outdated epoch must not end a transaction of a later one. Its own transaction has
+      // already ended, so it counts as a duplicate that waits for the log to be committed.
+      const isOutdated = marker.producerEpoch < (producers?.epochOf(marker.producerId) ?? 0);
+      const verdict = producers && (isOutdated ? duplicateBelow(this.log.logEndOffset) : fresh);
+      this.produce({ batch, header: oneRecord, verdict, acks: 'all', deadlineMs }, resolve);
+    });
   }
 
   /** Implemented as a duplicate of the last record, which waits for its acks but appends nothing. */
@@ -336,6 +337,8 @@ export class PartitionDriver implements Partition, Replica {
         );
       case 'reset':
         return this.#awaitTruncation(this.changes.reset(effect.to), effect.truncations);
+      case 'begin-epoch':
+        return this.#after(this.log.metadata.beginEpoch(effect.epoch, this.log.logEndOffset));
       case 'persist-verified-epoch':
         return this.#after(this.changes.persistVerifiedEpoch(effect.epoch), () =>
           this.step({ kind: 'verified-epoch-persisted', epoch: effect.epoch }),
@@ -363,14 +366,8 @@ export class PartitionDriver implements Partition, Replica {
         this.subscribers.notify(); // Sends a high watermark that was waiting for more batches.
         return controller.transferReady(this, effect.successor, effect.leaderEpoch);
       case 'event':
-        if (effect.event.event === 'became-leader') this.#beginEpoch(effect.event.leaderEpoch);
         return this.#node.record(this, effect.event);
     }
-  }
-
-  /** No need to wait: the epoch's records are flushed after it, and acknowledged only then. */
-  #beginEpoch(epoch: LeaderEpoch): void {
-    this.#after(this.log.metadata.beginEpoch(epoch, this.log.logEndOffset));
   }
 
   #reply(token: number, result: ProduceResult): void {

@@ -17,7 +17,7 @@ import {
   type ReadRequest,
   type ReadVerdict,
 } from './core/reading.ts';
-import type { PartitionState } from './core/state.ts';
+import type { ReplicaState } from './core/state.ts';
 import { decideRemoteRead, endOfEpochWithUploaded } from './core/uploaded-log.ts';
 import type { RemoteTier, ReplicaRange, TimedBatch } from './remote-tier.ts';
 
@@ -31,14 +31,14 @@ const recentReadMs = 60_000;
 export class ReplicaReader {
   /** Defined if the topic is tiered. */
   remote: RemoteTier | undefined;
-  readonly #state: PartitionState;
+  readonly #state: ReplicaState;
   readonly #log: PartitionLog;
   readonly #node: Node;
   #listeners: Set<() => void> | undefined;
   /** When this replica was last read as a follower, if that was recent. */
   #lastReadMs: number | undefined;
 
-  constructor(state: PartitionState, log: PartitionLog, node: Node) {
+  constructor(state: ReplicaState, log: PartitionLog, node: Node) {
     this.#state = state;
     this.#log = log;
     this.#node = node;

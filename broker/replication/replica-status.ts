@@ -1,6 +1,6 @@
 /** Describes one replica and, on a leader, its followers. Nothing here affects replication. */
 
-import type { PartitionState as CommittedState } from '../../proto/metadata/records.ts';
+import type { PartitionState } from '../../proto/metadata/records.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -9,7 +9,7 @@ import { behindSinceMs } from './core/lag.ts';
 import { isBelowMinIsr } from './core/metadata.ts';
 import { waitsToLead } from './core/roles.ts';
 import { isFallingBack } from './core/semi-sync.ts';
-import type { PartitionState } from './core/state.ts';
+import type { ReplicaState } from './core/state.ts';
 import { storedBy } from './core/waiters.ts';
 
 export interface ReplicaProgress {
@@ -42,17 +42,17 @@ interface Addition {
 }
 
 export type Assignment = Pick<
-  CommittedState,
+  PartitionState,
   'successor' | 'replicas' | 'isr' | 'adding' | 'removing'
 >;
 
 export class ReplicaStatus {
-  readonly #state: PartitionState;
+  readonly #state: ReplicaState;
   readonly #clock: Pick<Clock, 'now'>;
   #roleSinceMs = 0;
   #additions: ReadonlyMap<NodeId, Addition> | undefined;
 
-  constructor(state: PartitionState, clock: Pick<Clock, 'now'>) {
+  constructor(state: ReplicaState, clock: Pick<Clock, 'now'>) {
     this.#state = state;
     this.#clock = clock;
   }

@@ -2,7 +2,7 @@ import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import type { PartitionLog } from '../storage/log/partition-log.ts';
 import type { Input } from './core/inputs.ts';
-import type { PartitionState } from './core/state.ts';
+import type { ReplicaState } from './core/state.ts';
 import type { LogSubscribers } from './leader/log-subscribers.ts';
 import type { Partition } from './partition.ts';
 
@@ -14,7 +14,7 @@ type Shared = 'topicId' | 'partition' | 'highWatermark' | 'reader' | 'status' | 
  */
 export interface Replica extends Pick<Partition, Shared> {
   readonly log: PartitionLog;
-  readonly state: Readonly<PartitionState>;
+  readonly state: Readonly<ReplicaState>;
   readonly subscribers: LogSubscribers;
   /** The offset of the first corruption known when the replica was opened; otherwise Infinity. */
   readonly intactEnd: number;

@@ -77,7 +77,7 @@ export class ObjectBuilder {
     for (const header of batchHeaders(batches)) {
       if (header.leaderEpoch !== latestEpoch(this.#epochs))
         this.#epochs = beginEpoch(this.#epochs, leaderEpoch(header.leaderEpoch), endOffset);
-      this.#producers.applyStored(batches, header, this.#nowMs);
+      this.#producers.applyBatch(batches, header, this.#nowMs);
       maxTimestamp = Math.max(maxTimestamp, header.maxTimestamp);
       endOffset = offset(header.lastOffset + 1);
     }

@@ -65,10 +65,11 @@ export class AppendGate {
     else this.#finish(candidate, outcome);
   }
 
-  #check(candidate: AppendCandidate): ReturnType<AppendCheck> {
-    // The replica itself acknowledges or rejects any other batch.
-    if (!wouldBeAppended(candidate.hosted.replica, candidate.verdict)) return undefined;
+  #check(candidate: AppendCandidate, options?: { hasWaited: true }): ReturnType<AppendCheck> {
     try {
+      if (options?.hasWaited) renewVerdict(candidate);
+      // The replica itself acknowledges or rejects any other batch.
+      if (!wouldBeAppended(candidate.hosted.replica, candidate.verdict)) return undefined;
       for (const check of this.#checks) {
         const outcome = check(candidate);
         if (outcome !== undefined) return outcome;
@@ -122,7 +123,7 @@ export class AppendGate {
   /** Finishes waiting batches, up to the next one with a pending check. */
   #drain(key: string): void {
     for (const waiter of this.#queues.get(key) ?? []) {
-      const outcome = this.#check(renewVerdict(waiter.candidate));
+      const outcome = this.#check(waiter.candidate, { hasWaited: true });
       if (outcome instanceof Promise) return this.#resumeAfter(outcome, waiter);
       this.#remove(waiter);
       this.#finish(waiter.candidate, outcome);

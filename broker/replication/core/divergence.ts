@@ -7,7 +7,7 @@
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { EpochHistory } from '../../storage/core/epoch-history.ts';
 
-/** A log's epoch history. The last epoch ends at `end`. */
+/** A log's epoch history. The last epoch ends at the log end offset. */
 export interface EpochView {
   readonly epochs: EpochHistory;
   readonly logEndOffset: Offset;
@@ -43,8 +43,8 @@ export type Agreement =
   { readonly kind: 'agree' } | { readonly kind: 'diverged'; readonly at: EpochEnd };
 
 /**
- * Compares a follower's log tail with the leader's log. Both must be in the same epoch
- * (rule divergence-from-current-leader).
+ * Compares a follower's log tail with the leader's log. The follower must have asked in the epoch
+ * that this leader leads (rule divergence-from-current-leader).
  *
  * An empty follower has nothing that could differ, wherever its log starts: the records below its
  * start were committed before it deleted them.

@@ -17,6 +17,7 @@ export type Effect =
   | AppendReplicated
   | Truncate
   | Reset
+  | BeginEpoch
   | PersistVerifiedEpoch
   | { readonly kind: 'forget-verified-epoch' }
   | Reply
@@ -65,6 +66,12 @@ export interface Reset {
   readonly kind: 'reset';
   readonly to: Offset;
   readonly truncations: number;
+}
+
+/** Save the start of this leader's epoch. Its records are flushed afterwards, so nothing waits. */
+interface BeginEpoch {
+  readonly kind: 'begin-epoch';
+  readonly epoch: LeaderEpoch;
 }
 
 /** Make the verified epoch durable, then feed back `verified-epoch-persisted`. */

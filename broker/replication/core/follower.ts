@@ -21,11 +21,11 @@ import { epochAt, truncateEpochs } from '../../storage/core/epoch-history.ts';
 import { type EpochEnd, lastEpoch, truncationPoint } from './divergence.ts';
 import { type Effect, emitEvent } from './effects.ts';
 import type { LeaderReachable, OpenResponded, Replicated, StreamClosed } from './inputs.ts';
-import type { Follower, PartitionState } from './state.ts';
+import type { Follower, ReplicaState } from './state.ts';
 import { agreedEpoch, forgetLostEpoch, maybeVerify } from './verified-epoch.ts';
 import { raiseWatermark } from './watermark.ts';
 
-export function becomeFollower(state: PartitionState, leader: NodeId, effects: Effect[]): void {
+export function becomeFollower(state: ReplicaState, leader: NodeId, effects: Effect[]): void {
   const epoch = state.metadata?.leaderEpoch;
   if (epoch === undefined) return;
   const role: Follower = {
@@ -43,7 +43,7 @@ export function becomeFollower(state: PartitionState, leader: NodeId, effects: E
 }
 
 /** Asks the leader whether the logs agree. Responses to earlier streams are ignored from now on. */
-export function openStream(state: PartitionState, role: Follower, effects: Effect[]): void {
+export function openStream(state: ReplicaState, role: Follower, effects: Effect[]): void {
   invariant(state.metadata !== undefined, 'a follower has metadata');
   state.streams++;
   role.stream = state.streams;
@@ -61,11 +61,7 @@ export function openStream(state: PartitionState, role: Follower, effects: Effec
 }
 
 /** Handles the leader's response if it matches the current epoch and stream (rule divergence-from-current-leader). */
-export function onOpenResponse(
-  state: PartitionState,
-  input: OpenResponded,
-  effects: Effect[],
-): void {
+export function onOpenResponse(state: ReplicaState, input: OpenResponded, effects: Effect[]): void {
   const role = state.role;
   if (role.kind !== 'follower' || role.phase !== 'opening') return;
   if (input.stream !== role.stream || input.leaderEpoch !== role.epoch) return;
@@ -97,20 +93,20 @@ export function onOpenResponse(
  * compacted away a record whose replacement was then lost. A compacted log that predates the
  * election is therefore copied again in full.
  */
-function mustRecopy(state: PartitionState): boolean {
+function mustRecopy(state: ReplicaState): boolean {
   const { metadata } = state;
   if (metadata?.settings.isCompacted !== true) return false;
   return !isEmpty(state) && predatesUncleanElection(followedEpoch(state), metadata.uncleanEpoch);
 }
 
 /** Empties the log. It is not reported as data loss, since the leader has all of its offsets. */
-function recopy(state: PartitionState, role: Follower, effects: Effect[]): void {
+function recopy(state: ReplicaState, role: Follower, effects: Effect[]): void {
   emitEvent(effects, { event: 'compacted-log-recopied', ...position(state, role) });
   truncateTo(state, role, state.log.logStartOffset, effects);
 }
 
 /** The latest epoch whose history this log belongs to, even if it holds only older records. */
-function followedEpoch({ log, verifiedEpoch, followedUncleanEpoch }: PartitionState): number {
+function followedEpoch({ log, verifiedEpoch, followedUncleanEpoch }: ReplicaState): number {
   return Math.max(agreedEpoch(verifiedEpoch, log.epochs), followedUncleanEpoch ?? 0);
 }
 
@@ -120,14 +116,14 @@ function followedEpoch({ log, verifiedEpoch, followedUncleanEpoch }: PartitionSt
  * records and later led, it would delete them everywhere. The same holds for a log that has lost its
  * metadata. It starts at its oldest file, and cannot know whether an older one is missing.
  */
-function hasStaleStart(state: PartitionState, role: Follower, leaderStart: Offset): boolean {
+function hasStaleStart(state: ReplicaState, role: Follower, leaderStart: Offset): boolean {
   if (state.log.logStartOffset <= leaderStart) return false;
   const hasLostMetadata = state.isSuspect && state.verifiedEpoch === 0;
   return hasLostMetadata || (isEmpty(state) && mayHaveMissedLoss(state, role));
 }
 
 /** Appends batches that continue the log, and closes the stream on any others (rule follower-validates-batches). */
-export function onReplicated(state: PartitionState, input: Replicated, effects: Effect[]): void {
+export function onReplicated(state: ReplicaState, input: Replicated, effects: Effect[]): void {
   const { role, log } = state;
   if (role.kind !== 'follower' || role.phase !== 'started') return;
   if (input.stream !== role.stream || input.leaderEpoch !== role.epoch) return;
@@ -156,25 +152,25 @@ export function onReplicated(state: PartitionState, input: Replicated, effects: 
  * leader's copies have been resolved. Discarding the log is safe, because it ends below what the
  * leader has compacted, and so below the leader's high watermark.
  */
-function recopyTransactions(state: PartitionState, role: Follower, effects: Effect[]): void {
+function recopyTransactions(state: ReplicaState, role: Follower, effects: Effect[]): void {
   emitEvent(effects, { event: 'transaction-marker-missed', ...position(state, role) });
   restartLog(state, role, state.log.logStartOffset, effects);
 }
 
 /** Checks for offset gaps and decreasing epochs, which the batch checksum does not cover. */
-function continuesLog({ log }: PartitionState, { baseOffset, epochs }: Replicated): boolean {
+function continuesLog({ log }: ReplicaState, { baseOffset, epochs }: Replicated): boolean {
   const last = log.logEndOffset > 0 ? epochAt(log.epochs, offset(log.logEndOffset - 1)) : undefined;
   return baseOffset === log.logEndOffset && (epochs[0]?.epoch ?? Infinity) >= (last ?? -1);
 }
 
 /** Whether the replica has stored everything that was committed when its stream started. */
-export function hasCopiedBacklog({ role, log }: PartitionState): boolean {
+export function hasCopiedBacklog({ role, log }: ReplicaState): boolean {
   if (role.kind !== 'follower' || role.phase !== 'started') return false;
   return log.storedEnd >= (role.startWatermark ?? Infinity);
 }
 
 /** Marks the stream as closed. The log is kept and compared again when it reopens. */
-export function onStreamClosed(state: PartitionState, input: StreamClosed): void {
+export function onStreamClosed(state: ReplicaState, input: StreamClosed): void {
   const { role } = state;
   if (role.kind !== 'follower' || input.stream !== role.stream) return;
   if (role.phase === 'opening' || role.phase === 'started') role.phase = 'closed';
@@ -182,7 +178,7 @@ export function onStreamClosed(state: PartitionState, input: StreamClosed): void
 
 /** Reopens a closed stream. */
 export function onLeaderReachable(
-  state: PartitionState,
+  state: ReplicaState,
   input: LeaderReachable,
   effects: Effect[],
 ): void {
@@ -194,7 +190,7 @@ export function onLeaderReachable(
 /**
  * Reports the log's offsets, withholding the stored end until the epoch is verified (rule report-both-ends).
  */
-export function report(state: PartitionState, role: Follower, effects: Effect[]): void {
+export function report(state: ReplicaState, role: Follower, effects: Effect[]): void {
   const { log } = state;
   invariant(
     role.epoch >= (state.metadata?.leaderEpoch ?? 0),
@@ -214,7 +210,7 @@ export function report(state: PartitionState, role: Follower, effects: Effect[])
 }
 
 function onDiverged(
-  state: PartitionState,
+  state: ReplicaState,
   role: Follower,
   leaderEnd: EpochEnd,
   effects: Effect[],
@@ -239,7 +235,7 @@ function onDiverged(
   }
   // The log is already empty and still starts beyond the divergence point.
   if (point < log.logStartOffset && isEmpty(state)) return restartLog(state, role, point, effects);
-  // Many truncations remove nothing and only lead to the next open request. Log the others.
+  // Dropping an epoch without records removes nothing, which is not worth an event.
   if (to < log.logEndOffset) {
     const event = to < highWatermark ? 'committed-records-truncated' : 'truncated';
     emitEvent(effects, {
@@ -256,7 +252,7 @@ function onDiverged(
  * True if, after epoch `since`, there was an unclean election or a lost quorum that may hide one.
  */
 function mayHaveMissedLoss(
-  { metadata, verifiedEpoch }: PartitionState,
+  { metadata, verifiedEpoch }: ReplicaState,
   { epoch }: Follower,
   since: number = verifiedEpoch,
 ): boolean {
@@ -267,11 +263,11 @@ function mayHaveMissedLoss(
 }
 
 /** True if the log has records from before such an election, rather than copied after it. */
-function mayHoldLostRecords(state: PartitionState, role: Follower): boolean {
+function mayHoldLostRecords(state: ReplicaState, role: Follower): boolean {
   return !isEmpty(state) && mayHaveMissedLoss(state, role, followedEpoch(state));
 }
 
-function truncateTo(state: PartitionState, role: Follower, to: Offset, effects: Effect[]): void {
+function truncateTo(state: ReplicaState, role: Follower, to: Offset, effects: Effect[]): void {
   const { log, highWatermark } = state;
   invariant(
     to >= highWatermark || mayHaveMissedLoss(state, role) || mustRecopy(state),
@@ -286,7 +282,7 @@ function truncateTo(state: PartitionState, role: Follower, to: Offset, effects: 
 
 /** Removes the records from `to` on. */
 export function truncateLog(
-  state: PartitionState,
+  state: ReplicaState,
   { to, keepCopy }: { readonly to: Offset; readonly keepCopy: boolean },
   effects: Effect[],
 ): void {
@@ -300,13 +296,13 @@ export function truncateLog(
 }
 
 /** Handles `reset`: the leader's retention passed this log, or an empty log starts mid-batch. */
-function onReset(state: PartitionState, role: Follower, start: Offset, effects: Effect[]): void {
+function onReset(state: ReplicaState, role: Follower, start: Offset, effects: Effect[]): void {
   const end = state.log.logEndOffset;
   if (start > end || (isEmpty(state) && start !== end)) restartLog(state, role, start, effects);
 }
 
 /** Discards the log and restarts it at the offset that the leader named (rule retention-and-resets). */
-function restartLog(state: PartitionState, role: Follower, start: Offset, effects: Effect[]): void {
+function restartLog(state: ReplicaState, role: Follower, start: Offset, effects: Effect[]): void {
   // The divergence point is unknown. No copy is kept, since the records have usually just expired.
   if (mayHoldLostRecords(state, role)) {
     const offsets = { leaderStart: start, watermark: state.highWatermark };
@@ -317,7 +313,7 @@ function restartLog(state: PartitionState, role: Follower, start: Offset, effect
 }
 
 /** Empties the log and moves it to `start`. */
-export function resetLog(state: PartitionState, start: Offset, effects: Effect[]): void {
+export function resetLog(state: ReplicaState, start: Offset, effects: Effect[]): void {
   const { log } = state;
   log.logStartOffset = start;
   log.logEndOffset = start;
@@ -330,17 +326,17 @@ export function resetLog(state: PartitionState, start: Offset, effects: Effect[]
   effects.push({ kind: 'watermark', offset: start });
 }
 
-function beginTruncation(state: PartitionState, effects: Effect[]): void {
+function beginTruncation(state: ReplicaState, effects: Effect[]): void {
   if (isEmpty(state)) forgetLostEpoch(state, effects);
   state.log.truncations++;
   state.log.isTruncating = true;
 }
 
-function isEmpty({ log }: PartitionState): boolean {
+function isEmpty({ log }: ReplicaState): boolean {
   return log.logEndOffset === log.logStartOffset;
 }
 
 /** The fields that say, in a log event, where this follower was. */
-function position({ log }: PartitionState, role: Follower) {
+function position({ log }: ReplicaState, role: Follower) {
   return { leaderEpoch: role.epoch, logEnd: log.logEndOffset };
 }

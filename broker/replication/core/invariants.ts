@@ -5,9 +5,9 @@
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import { isBelowMinIsr } from './metadata.ts';
-import type { PartitionState, Role } from './state.ts';
+import type { ReplicaState, Role } from './state.ts';
 
-export function assertStep(state: PartitionState, roleBefore: Role, watermarkBefore: Offset): void {
+export function assertStep(state: ReplicaState, roleBefore: Role, watermarkBefore: Offset): void {
   const { log, highWatermark, role } = state;
   invariant(
     log.logStartOffset <= highWatermark && highWatermark <= log.logEndOffset,

@@ -12,7 +12,7 @@ import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts'
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { lagMs } from './lag.ts';
 import { isSidelinedIn } from './metadata.ts';
-import type { Leader, PartitionState, Progress } from './state.ts';
+import type { Leader, Progress, ReplicaState } from './state.ts';
 
 /**
  * A follower keeps up if it trails the high watermark by less than this. Also the longest wait. A
@@ -28,7 +28,7 @@ const noCandidates: readonly Candidate[] = [];
  * The followers that have stored up to both the high watermark and the epoch start
  * (rule join-isr-when-caught-up).
  */
-export function joiners(state: PartitionState, leader: Leader): NodeId[] {
+export function joiners(state: ReplicaState, leader: Leader): NodeId[] {
   const requiredEnd = Math.max(state.highWatermark, leader.epochStart);
   const joining: NodeId[] = [];
   for (const [node, { storedEnd = -1 }] of candidates(state, leader))
@@ -37,7 +37,7 @@ export function joiners(state: PartitionState, leader: Leader): NodeId[] {
 }
 
 /** Runs on each timer input. Returns true if a wait has expired, so the high watermark may advance. */
-export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
+export function awaitJoiners(state: ReplicaState, leader: Leader): boolean {
   const { servedMs, awaited } = leader;
   if (awaited !== undefined && awaited.untilMs <= servedMs) {
     endWait(leader, awaited.node);
@@ -55,13 +55,13 @@ export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
 }
 
 /** A degraded replica that is needed is known to be slow, so it gets as long as a member would. */
-function joinWindowOf({ metadata }: PartitionState, node: NodeId): number {
+function joinWindowOf({ metadata }: ReplicaState, node: NodeId): number {
   const isNeeded = metadata?.degraded?.get(node) === 'needed';
   return isNeeded ? Math.max(joinWindowMs, metadata.settings.maxLagTimeMs) : joinWindowMs;
 }
 
 /** Stops waiting for a follower that has joined or is no longer a candidate. */
-export function endObsoleteWait(state: PartitionState, leader: Leader): void {
+export function endObsoleteWait(state: ReplicaState, leader: Leader): void {
   const { awaited } = leader;
   if (awaited === undefined) return;
   if (!candidates(state, leader).some(([node]) => node === awaited.node))
@@ -69,10 +69,7 @@ export function endObsoleteWait(state: PartitionState, leader: Leader): void {
 }
 
 /** True if a connected, eligible follower outside the ISR is behind the log start offset. */
-export function isFollowerBehindLogStart(
-  { metadata, log }: PartitionState,
-  leader: Leader,
-): boolean {
+export function isFollowerBehindLogStart({ metadata, log }: ReplicaState, leader: Leader): boolean {
   return (metadata?.replicas ?? []).some(({ nodeId, isEligible }) => {
     if (!isEligible || leader.committed.isr.includes(nodeId)) return false;
     if (isSidelinedIn(metadata, nodeId)) return false;
@@ -102,7 +99,7 @@ function endWait(leader: Leader, node: NodeId): void {
  * - is within the lag limit. Below min ISR the high watermark stands still, and a hung follower
  *   above it would leave and rejoin forever.
  */
-function candidates(state: PartitionState, leader: Leader): readonly Candidate[] {
+function candidates(state: ReplicaState, leader: Leader): readonly Candidate[] {
   const replicas = state.metadata?.replicas ?? [];
   const { isr } = leader.committed;
   if (isr.length >= replicas.length) return noCandidates; // The common case, on every report and timer.

@@ -13,7 +13,7 @@
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
-import type { LagSample, Leader, PartitionState, Progress } from './state.ts';
+import type { LagSample, Leader, Progress, ReplicaState } from './state.ts';
 
 /**
  * Log end samples kept per follower, spread over the lag limit. Lag is overstated by at most their
@@ -24,7 +24,7 @@ const maxSamples = 8;
 export const noSamples: readonly LagSample[] = [];
 
 /** Advances each follower's caught-up time. Runs once per timer input. */
-export function updateLag(state: PartitionState, leader: Leader): void {
+export function updateLag(state: ReplicaState, leader: Leader): void {
   const { logEndOffset } = state.log;
   const { servedMs, nowMs } = leader;
   const spacingMs = (state.metadata?.settings.maxLagTimeMs ?? Infinity) / maxSamples;
@@ -57,7 +57,7 @@ function consumeSamples(progress: Progress): void {
 }
 
 /** For how long a follower has been behind the leader or without a stream. */
-export function lagMs(state: PartitionState, leader: Leader, node: NodeId): number {
+export function lagMs(state: ReplicaState, leader: Leader, node: NodeId): number {
   const progress = leader.followers.get(node);
   // A member that never opened a stream in this epoch lags since the epoch began.
   if (progress === undefined) return leader.servedMs;
@@ -74,7 +74,7 @@ export function lastStored(leader: Leader, node: NodeId): Offset | undefined {
 }
 
 /** The node time since which a follower is behind or disconnected; undefined until a timer input. */
-export function behindSinceMs(state: PartitionState, progress: Progress): number | undefined {
+export function behindSinceMs(state: ReplicaState, progress: Progress): number | undefined {
   const hasAll =
     progress.phase !== 'closed' && (progress.storedEnd ?? -1) >= state.log.logEndOffset;
   return hasAll ? undefined : progress.behindSinceMs;

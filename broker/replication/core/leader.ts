@@ -22,15 +22,21 @@ import {
   isSidelinedIn,
   type PartitionMetadata,
 } from './metadata.ts';
-import { maybePropose, onProposalTimer, pauseProposals, reaffirm } from './proposals.ts';
-import type { Leader, PartitionState } from './state.ts';
+import {
+  maybePropose,
+  maybeRetryProposal,
+  maybeShrinkIsr,
+  pauseProposals,
+  reaffirm,
+} from './proposals.ts';
+import type { Leader, ReplicaState } from './state.ts';
 import { maybeVerify } from './verified-epoch.ts';
 import { completeWaiters, expireWaiters, failAll, failQueue } from './waiters.ts';
 import { advanceWatermark } from './watermark.ts';
 
 /** Starts leading the metadata's epoch from the current log end offset. */
 export function becomeLeader(
-  state: PartitionState,
+  state: ReplicaState,
   metadata: PartitionMetadata,
   effects: Effect[],
 ): void {
@@ -67,12 +73,12 @@ export function becomeLeader(
   state.role = role;
   // An epoch is led once: a restart or a failed write forfeits it.
   state.forfeitedEpoch = metadata.leaderEpoch;
-  const { highWatermark } = state;
+  effects.push({ kind: 'begin-epoch', epoch: role.epoch });
   emitEvent(effects, {
     event: 'became-leader',
     leaderEpoch: role.epoch,
     epochStart,
-    watermark: highWatermark,
+    watermark: state.highWatermark,
     isr,
   });
   maybeVerify(state, role.epoch, role.epochStart, effects);
@@ -80,7 +86,7 @@ export function becomeLeader(
 }
 
 /** Advances the high watermark and whatever waits on it, after a report, flush or ISR change. */
-export function advance(state: PartitionState, leader: Leader, effects: Effect[]): void {
+export function advance(state: ReplicaState, leader: Leader, effects: Effect[]): void {
   endObsoleteWait(state, leader);
   advanceWatermark(state, leader, effects);
   completeWaiters(state, leader, effects);
@@ -88,7 +94,7 @@ export function advance(state: PartitionState, leader: Leader, effects: Effect[]
 }
 
 /** Stops leading. The log is left as it is; the next leader's history decides any truncation. */
-export function stepDown(state: PartitionState, leader: Leader, effects: Effect[]): void {
+export function stepDown(state: ReplicaState, leader: Leader, effects: Effect[]): void {
   const { waiting } = leader;
   const unacknowledged = waiting.leader.length + waiting.semiSync.length + waiting.all.length;
   failAll(leader, 'LEADERSHIP_LOST', effects);
@@ -106,7 +112,7 @@ export function stepDown(state: PartitionState, leader: Leader, effects: Effect[
 }
 
 /** Expires timeouts, updates follower lag and retries proposals. */
-export function onTimer(state: PartitionState, timer: TimerFired, effects: Effect[]): void {
+export function onTimer(state: ReplicaState, timer: TimerFired, effects: Effect[]): void {
   if (state.role.kind !== 'leader') return;
   const leader = state.role;
   leader.nowMs = timer.nowMs;
@@ -118,19 +124,20 @@ export function onTimer(state: PartitionState, timer: TimerFired, effects: Effec
   expireWaiters(state, leader, effects);
   updateLag(state, leader);
   if (awaitJoiners(state, leader)) advance(state, leader, effects);
-  onProposalTimer(state, leader, effects);
+  maybeRetryProposal(state, leader, effects);
+  maybeShrinkIsr(state, leader, effects);
   maybePropose(state, leader, effects);
 }
 
 /** Losing the lease fails pending acks=leader requests, which no follower confirms (rule broker-leases). */
-export function onLeaseChanged(state: PartitionState, isHeld: boolean, effects: Effect[]): void {
+export function onLeaseChanged(state: ReplicaState, isHeld: boolean, effects: Effect[]): void {
   state.isLeaseHeld = isHeld;
   if (isHeld || state.role.kind !== 'leader') return;
   failQueue(state.role.waiting.leader, 'LEASE_LOST', effects);
 }
 
 /** False if the timer could change nothing, so that idle partitions cost no CPU. */
-export function needsTimer(state: PartitionState): boolean {
+export function needsTimer(state: ReplicaState): boolean {
   if (state.role.kind !== 'leader') return false;
   const { waiting, pending, committed, followers, transfer, awaited } = state.role;
   if (waiting.leader.length + waiting.semiSync.length + waiting.all.length > 0) return true;
@@ -159,7 +166,7 @@ export function needsTimer(state: PartitionState): boolean {
  * (rule ignore-older-partition-epochs).
  */
 export function onProposalResolved(
-  state: PartitionState,
+  state: ReplicaState,
   input: ProposalResolved,
   effects: Effect[],
 ): void {
@@ -191,7 +198,7 @@ export function onProposalResolved(
 
 /** Adopts the sets of a newer partition epoch. No older proposal can be committed after it. */
 export function adoptCommitted(
-  state: PartitionState,
+  state: ReplicaState,
   leader: Leader,
   committed: CommittedIsr,
   effects: Effect[],

@@ -18,7 +18,7 @@ import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { type Effect, emitEvent } from './effects.ts';
 import type { TransferRequested } from './inputs.ts';
 import { lastStored } from './lag.ts';
-import type { Leader, PartitionState } from './state.ts';
+import type { Leader, ReplicaState } from './state.ts';
 
 /**
  * How much longer appends stay blocked once the successor is ready, so that the election can be
@@ -34,7 +34,7 @@ export const slowSuccessorMs = 200;
 
 /** Starts a planned transfer. On a replica that is not the leader, the request is stale. */
 export function onTransferRequested(
-  state: PartitionState,
+  state: ReplicaState,
   request: TransferRequested,
   effects: Effect[],
 ): void {
@@ -46,7 +46,7 @@ export function onTransferRequested(
 }
 
 /** Resumes appends after the controller has withdrawn the transfer. */
-export function onTransferCancelled(state: PartitionState): void {
+export function onTransferCancelled(state: ReplicaState): void {
   if (state.role.kind !== 'leader') return;
   state.role.transfer = undefined;
   state.role.hasReportedReady = false;
@@ -57,7 +57,7 @@ export function onTransferCancelled(state: PartitionState): void {
  * (rule proposals-need-current-epochs).
  */
 export function maybeReportTransferReady(
-  state: PartitionState,
+  state: ReplicaState,
   leader: Leader,
   effects: Effect[],
 ): void {
@@ -76,7 +76,7 @@ export function maybeReportTransferReady(
 
 /** Picks the follower to yield leadership to along with a shrink to `kept`, if any. */
 export function chooseYieldTarget(
-  state: PartitionState,
+  state: ReplicaState,
   leader: Leader,
   kept: readonly NodeId[],
   effects: Effect[],
@@ -108,14 +108,14 @@ export function chooseYieldTarget(
 }
 
 /** Caps a yielding leader's election report. With its unacknowledged tail it would win again. */
-export function electionReportLimit(state: PartitionState): Offset | undefined {
+export function electionReportLimit(state: ReplicaState): Offset | undefined {
   const { role } = state;
   const isYielding = role.kind === 'leader' && role.pending?.mayYield === true;
   return isYielding ? mustPreserveEnd(state, role) : undefined;
 }
 
 /** The end of all records that were read or acknowledged, or may be without any follower. */
-function mustPreserveEnd({ highWatermark }: PartitionState, leader: Leader): Offset {
+function mustPreserveEnd({ highWatermark }: ReplicaState, leader: Leader): Offset {
   return offset(Math.max(highWatermark, leader.semiSync.acknowledgedEnd, leader.soloAckEnd));
 }
 
@@ -131,6 +131,6 @@ export function mayBeReplaced({ hasReportedReady, pending }: Leader): boolean {
 }
 
 /** True if the broker lease lets this replica trust its own view of who leads (rule broker-leases). */
-export function isCoveredByLease({ isLeaseHeld, role }: PartitionState): boolean {
+export function isCoveredByLease({ isLeaseHeld, role }: ReplicaState): boolean {
   return isLeaseHeld && !(role.kind === 'leader' && mayBeReplaced(role));
 }

@@ -19,11 +19,11 @@ import { advance, becomeLeader } from './leader.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
 import { leaveRole, waitsToLead } from './roles.ts';
-import type { PartitionState } from './state.ts';
+import type { ReplicaState } from './state.ts';
 import { mustCheckUploaded } from './uploaded-log.ts';
 import { maybeVerify } from './verified-epoch.ts';
 
-export function onLogStored(state: PartitionState, input: LogStored, effects: Effect[]): void {
+export function onLogStored(state: ReplicaState, input: LogStored, effects: Effect[]): void {
   const { log, role } = state;
   if (input.truncations !== log.truncations || input.storedEnd <= log.storedEnd) return;
   log.storedEnd = input.storedEnd < log.logEndOffset ? input.storedEnd : log.logEndOffset;
@@ -38,7 +38,7 @@ export function onLogStored(state: PartitionState, input: LogStored, effects: Ef
 
 /** Once the verified epoch is durable, this replica's stored end starts to count. */
 export function onVerifiedEpochPersisted(
-  state: PartitionState,
+  state: ReplicaState,
   input: VerifiedEpochPersisted,
   effects: Effect[],
 ): void {
@@ -53,11 +53,7 @@ export function onVerifiedEpochPersisted(
 }
 
 /** After a durable truncation, a follower reopens (rule find-divergence-by-epoch) and an elected replica leads. */
-export function onLogTruncated(
-  state: PartitionState,
-  input: LogTruncated,
-  effects: Effect[],
-): void {
+export function onLogTruncated(state: ReplicaState, input: LogTruncated, effects: Effect[]): void {
   const { log, role, metadata } = state;
   if (input.truncations !== log.truncations) return;
   log.isTruncating = false;
@@ -75,7 +71,7 @@ export function onLogTruncated(
 
 /** Advances the log start offset, but never past the high watermark (rule retention-and-resets). */
 export function onLogStartMoved(
-  state: PartitionState,
+  state: ReplicaState,
   input: LogStartMoved,
   effects: Effect[],
 ): void {
@@ -87,7 +83,7 @@ export function onLogStartMoved(
 }
 
 /** Stops the replica. A leader resigns, and its pending writes fail as `maybe-written`. */
-export function onLogFailed(state: PartitionState, input: LogFailed, effects: Effect[]): void {
+export function onLogFailed(state: ReplicaState, input: LogFailed, effects: Effect[]): void {
   const { role } = state;
   const isElected = role.kind === 'leader' || (role.kind === 'electing' && waitsToLead(state));
   const epoch = isElected ? role.epoch : undefined;
@@ -103,7 +99,7 @@ export function onLogFailed(state: PartitionState, input: LogFailed, effects: Ef
  * report can get it elected, and the partition then has no working leader until it resigns.
  */
 export function onMetadataAfterFailure(
-  state: PartitionState,
+  state: ReplicaState,
   metadata: PartitionMetadata,
   effects: Effect[],
 ): void {

@@ -14,11 +14,11 @@ import type { Produce } from './inputs.ts';
 import { isCoveredByLease, mayBeReplaced } from './leadership-transfer.ts';
 import { countCopies, isBelowMinIsr } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
-import type { Leader, PartitionState, Waiter } from './state.ts';
+import type { Leader, ReplicaState, Waiter } from './state.ts';
 import { acknowledge, completeWaiters, enqueue } from './waiters.ts';
 
 /** Handles one batch. This is the hot path: a new batch allocates just two small objects. */
-export function onProduce(state: PartitionState, produce: Produce, effects: Effect[]): void {
+export function onProduce(state: ReplicaState, produce: Produce, effects: Effect[]): void {
   const { role } = state;
   const { verdict } = produce;
   if (role.kind !== 'leader') return reject(produce, 'NOT_LEADER', effects);
@@ -32,7 +32,7 @@ export function onProduce(state: PartitionState, produce: Produce, effects: Effe
 
 /** Returns the error that prevents the append, if any. */
 function checkProduce(
-  state: PartitionState,
+  state: ReplicaState,
   leader: Leader,
   produce: Produce,
 ): ErrorCode | undefined {
@@ -57,7 +57,7 @@ function holdsOnStaleLog(code: ErrorCode): boolean {
   return code === 'DUPLICATE_SEQUENCE' || code === 'PRODUCER_FENCED' || code === 'SEQUENCE_REUSED';
 }
 
-function append(state: PartitionState, leader: Leader, produce: Produce, effects: Effect[]): void {
+function append(state: ReplicaState, leader: Leader, produce: Produce, effects: Effect[]): void {
   const { log } = state;
   const { token } = produce;
   const baseOffset = log.logEndOffset;
@@ -75,15 +75,15 @@ function append(state: PartitionState, leader: Leader, produce: Produce, effects
 
 /** Acknowledges a duplicate with its original offsets, once it meets the requested acks level. */
 function awaitDuplicate(
-  state: PartitionState,
+  state: ReplicaState,
   leader: Leader,
   produce: Produce,
   range: OffsetRange,
   effects: Effect[],
 ): void {
   const { acks, token } = produce;
-  // `awaitAcks` may name any offset. Never wait beyond the log end: the timeout would run before
-  // the record exists, and no follower could store it.
+  // `PartitionDriver.awaitAcks` may name any offset. Never wait beyond the log end: the timeout would
+  // run before the record exists, and no follower could store it.
   const isBeyond = range.endOffset > state.log.logEndOffset;
   const code =
     checkAcksReachable(state, leader, acks) ?? (isBeyond ? 'SEMI_SYNC_TIMEOUT' : undefined);
@@ -104,7 +104,7 @@ interface OffsetRange {
 
 /** Returns why an already written batch cannot currently meet `acks`, if it cannot. */
 function checkAcksReachable(
-  state: PartitionState,
+  state: ReplicaState,
   leader: Leader,
   acks: Acks,
 ): ErrorCode | undefined {
@@ -124,7 +124,7 @@ function checkAcksReachable(
 }
 
 function awaitAcks(
-  state: PartitionState,
+  state: ReplicaState,
   leader: Leader,
   produce: Produce,
   range: OffsetRange,
@@ -157,12 +157,12 @@ function awaitAcks(
 }
 
 /** True if the batch may be acknowledged before any follower has it. */
-function mayAckAlone({ metadata }: PartitionState, acks: Acks): boolean {
+function mayAckAlone({ metadata }: ReplicaState, acks: Acks): boolean {
   return acks === 'semi-sync' ? metadata?.settings.semiSyncOnTimeout === 'degrade' : acks !== 'all';
 }
 
 /** Applies the topic's semi-sync timeout, which either fails the request or lets it fall back. */
-function withSemiSyncTimeout(state: PartitionState, waiter: Waiter, nowMs: number): Waiter {
+function withSemiSyncTimeout(state: ReplicaState, waiter: Waiter, nowMs: number): Waiter {
   const settings = state.metadata?.settings;
   if (settings === undefined) return waiter;
   const timeoutAtMs = nowMs + settings.semiSyncTimeoutMs;
@@ -171,7 +171,7 @@ function withSemiSyncTimeout(state: PartitionState, waiter: Waiter, nowMs: numbe
 }
 
 /** Levels that involve no follower depend on the lease (rule broker-leases). */
-function lacksLease({ isLeaseHeld }: PartitionState, acks: Acks): boolean {
+function lacksLease({ isLeaseHeld }: ReplicaState, acks: Acks): boolean {
   return !isLeaseHeld && (acks === 'none' || acks === 'leader');
 }
 

@@ -13,11 +13,11 @@ import { behindSinceMs, noSamples } from './lag.ts';
 import { advance } from './leader.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
-import type { Leader, PartitionState, Progress } from './state.ts';
+import type { Leader, Progress, ReplicaState } from './state.ts';
 
 /** Starts the follower's stream if its log matches, or responds with where the logs diverge. */
 export function onFollowerOpened(
-  state: PartitionState,
+  state: ReplicaState,
   opened: FollowerOpened,
   effects: Effect[],
 ): void {
@@ -56,7 +56,7 @@ export function onFollowerOpened(
 
 /** The previous stored end, if the same incarnation reconnects with its log intact but behind. */
 function stuckAt(
-  { log }: PartitionState,
+  { log }: ReplicaState,
   before: Progress | undefined,
   { brokerEpoch, logEndOffset }: FollowerOpened,
 ): Offset | undefined {
@@ -67,7 +67,7 @@ function stuckAt(
 
 /** Records a follower's progress. This is the hot path, once per batch and follower. */
 export function onFollowerReported(
-  state: PartitionState,
+  state: ReplicaState,
   reported: FollowerReported,
   effects: Effect[],
 ): void {
@@ -101,7 +101,7 @@ function isCurrentStream(progress: Progress, reported: FollowerReported): boolea
 
 /** Marks the stream as closed. The follower's stored end remains valid and still counts. */
 export function onFollowerClosed(
-  state: PartitionState,
+  state: ReplicaState,
   closed: FollowerClosed,
   effects: Effect[],
 ): void {
@@ -144,7 +144,7 @@ export function forgetRemovedFollowers(
 
 /** Rejects an open request from another leader epoch or an earlier incarnation (rule ignore-other-epochs). */
 function checkOpen(
-  state: PartitionState,
+  state: ReplicaState,
   opened: FollowerOpened,
 ): (OpenResponse & { kind: 'rejected' })['code'] | undefined {
   const { role, metadata } = state;
@@ -169,7 +169,7 @@ function mayDeleteItsLog(leader: Leader, { follower, partitionEpoch }: FollowerO
 }
 
 function buildOpenResponse(
-  state: PartitionState,
+  state: ReplicaState,
   leader: Leader,
   opened: FollowerOpened,
 ): OpenResponse {

@@ -15,13 +15,13 @@ import { lagMs, lastStored } from './lag.ts';
 import { chooseYieldTarget } from './leadership-transfer.ts';
 import { isSidelinedIn } from './metadata.ts';
 import { nextSemiSyncChange } from './semi-sync.ts';
-import type { Leader, PartitionState, PendingIsr } from './state.ts';
+import type { Leader, PendingIsr, ReplicaState } from './state.ts';
 
 /** The delay after a rejected or lost proposal. */
 const retryDelayMs = 100;
 
 /** Proposes the first that is due: an expansion, sidelining degraded members, a semi-sync change. */
-export function maybePropose(state: PartitionState, leader: Leader, effects: Effect[]): void {
+export function maybePropose(state: ReplicaState, leader: Leader, effects: Effect[]): void {
   if (leader.pending !== undefined || leader.nowMs < leader.proposeAfterMs) return;
   const { isr } = leader.committed;
   const added = joiners(state, leader);
@@ -39,7 +39,7 @@ export function maybePropose(state: PartitionState, leader: Leader, effects: Eff
 
 /** Returns the ISR without its sidelined followers, if it has any and they may leave now. */
 function isrWithoutSidelined(
-  { metadata, self }: PartitionState,
+  { metadata, self }: ReplicaState,
   { committed, followers }: Leader,
 ): readonly NodeId[] | undefined {
   if (metadata?.degraded === undefined) return undefined;
@@ -53,20 +53,20 @@ function isrWithoutSidelined(
   return areConnected && kept.length < committed.isr.length ? kept : undefined;
 }
 
-/**
- * Retries a proposal whose outcome is unknown, or proposes to remove lagging members (rule measuring-lag).
- */
-export function onProposalTimer(state: PartitionState, leader: Leader, effects: Effect[]): void {
+/** Repeats the pending proposal if its outcome is unknown. */
+export function maybeRetryProposal(state: ReplicaState, leader: Leader, effects: Effect[]): void {
   const { pending } = leader;
-  if (pending !== undefined) {
-    if (pending.outcome !== 'unknown' || leader.nowMs < leader.proposeAfterMs) return;
-    // Reuse the original incarnations and k. A member that has restarted since was never checked,
-    // and neither was a higher k.
-    const { isr: members, semiSyncReplicas } = pending.proposal;
-    const isr = members.map(({ nodeId }) => nodeId);
-    return propose(state, leader, { kind: pending.kind, isr, members, semiSyncReplicas }, effects);
-  }
-  if (leader.nowMs < leader.proposeAfterMs) return;
+  if (pending?.outcome !== 'unknown' || leader.nowMs < leader.proposeAfterMs) return;
+  // Reuse the original incarnations and k. A member that has restarted since was never checked,
+  // and neither was a higher k.
+  const { isr: members, semiSyncReplicas } = pending.proposal;
+  const isr = members.map(({ nodeId }) => nodeId);
+  propose(state, leader, { kind: pending.kind, isr, members, semiSyncReplicas }, effects);
+}
+
+/** Proposes to remove the followers that lag by more than the limit (rule measuring-lag). */
+export function maybeShrinkIsr(state: ReplicaState, leader: Leader, effects: Effect[]): void {
+  if (leader.pending !== undefined || leader.nowMs < leader.proposeAfterMs) return;
   const maxLagMs = state.metadata?.settings.maxLagTimeMs ?? Infinity;
   const { isr } = leader.committed;
   const removed = isr.filter(
@@ -84,7 +84,7 @@ export function onProposalTimer(state: PartitionState, leader: Leader, effects: 
 }
 
 /** Proposes the committed ISR again, so that a new partition epoch voids any undecided attempt. */
-export function reaffirm(state: PartitionState, leader: Leader, effects: Effect[]): void {
+export function reaffirm(state: ReplicaState, leader: Leader, effects: Effect[]): void {
   propose(state, leader, { kind: 'reaffirm', isr: leader.committed.isr }, effects);
 }
 
@@ -102,7 +102,7 @@ interface Change {
   readonly semiSyncReplicas?: number;
 }
 
-function propose(state: PartitionState, leader: Leader, change: Change, effects: Effect[]): void {
+function propose(state: ReplicaState, leader: Leader, change: Change, effects: Effect[]): void {
   const { committed, pending } = leader;
   leader.proposals++;
   const proposal: IsrProposal = {
@@ -145,7 +145,7 @@ function propose(state: PartitionState, leader: Leader, change: Change, effects:
 
 /** The incarnation that a member's progress refers to: its stream's, else the registered one. */
 function memberBrokerEpoch(
-  state: PartitionState,
+  state: ReplicaState,
   leader: Leader,
   node: NodeId,
 ): IsrProposal['leaderBrokerEpoch'] {
@@ -172,7 +172,7 @@ export interface ProposalReason {
 }
 
 /** Call this when the proposal is made. The result is empty if the ISR stays the same. */
-export function proposalReason(state: PartitionState, proposal: IsrProposal): ProposalReason {
+export function proposalReason(state: ReplicaState, proposal: IsrProposal): ProposalReason {
   const { role, log } = state;
   const details = new Map<string, string>();
   const removedAt = new Map<NodeId, Offset>();

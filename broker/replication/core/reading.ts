@@ -11,7 +11,7 @@
 import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { epochEnd } from './divergence.ts';
 import { isCoveredByLease } from './leadership-transfer.ts';
-import type { PartitionState } from './state.ts';
+import type { ReplicaState } from './state.ts';
 
 /** An exclusive end offset and the epoch of the record before it. Epoch 0 means unknown. */
 export interface Position {
@@ -44,7 +44,7 @@ export type ReadVerdict =
     }
   | { readonly kind: 'position-lost'; readonly divergedAt: Offset };
 
-export function decideRead(state: PartitionState, request: ReadRequest): ReadVerdict {
+export function decideRead(state: ReplicaState, request: ReadRequest): ReadVerdict {
   const { log, highWatermark, role } = state;
   if (role.kind === 'stopped') {
     if (role.reason === 'log-failed' && role.isDiskFull)
@@ -73,7 +73,7 @@ export function decideRead(state: PartitionState, request: ReadRequest): ReadVer
  * True if this replica can be sure that no records exist beyond its log end. It must be a leader
  * with a current high watermark and a valid lease, and the request must name no later epoch.
  */
-function knowsEnd(state: PartitionState, { position, token, end }: ReadRequest): boolean {
+function knowsEnd(state: ReplicaState, { position, token, end }: ReadRequest): boolean {
   const { role } = state;
   if (role.kind !== 'leader' || !isWatermarkCurrent(state) || !isCoveredByLease(state))
     return false;
@@ -86,7 +86,7 @@ function knowsEnd(state: PartitionState, { position, token, end }: ReadRequest):
  * The offset for "latest", or undefined on a new leader that does not know it yet
  * (rule new-leader-withholds-end).
  */
-export function latestOffset(state: PartitionState): Offset | undefined {
+export function latestOffset(state: ReplicaState): Offset | undefined {
   const isStale = state.role.kind === 'leader' && !isWatermarkCurrent(state);
   return isStale ? undefined : state.highWatermark;
 }
@@ -95,10 +95,7 @@ export function latestOffset(state: PartitionState): Offset | undefined {
  * Where `epoch` ends on the leader, for consumers that detect truncation themselves (KIP-320).
  * Undefined for a future epoch. It is never capped at the high watermark, which would rewind them.
  */
-export function endOfEpoch(
-  { role, log }: PartitionState,
-  epoch: LeaderEpoch,
-): Position | undefined {
+export function endOfEpoch({ role, log }: ReplicaState, epoch: LeaderEpoch): Position | undefined {
   if (role.kind !== 'leader' || epoch > role.epoch) return undefined;
   if (epoch === role.epoch) return { epoch, offset: log.logEndOffset };
   const end = epochEnd(log, epoch);
@@ -111,7 +108,7 @@ export function endOfEpoch(
  * have acknowledged more: after a restart it comes from a checkpoint, and stays there below min
  * ISR.
  */
-export function isWatermarkCurrent({ role, highWatermark }: PartitionState): boolean {
+export function isWatermarkCurrent({ role, highWatermark }: ReplicaState): boolean {
   if (role.kind !== 'leader' && role.kind !== 'follower') return false;
   return role.epochStart !== undefined && highWatermark >= role.epochStart;
 }
@@ -120,7 +117,7 @@ export function isWatermarkCurrent({ role, highWatermark }: PartitionState): boo
  * Returns the offset at which the position's epoch ended, if the position lies beyond it and so was
  * truncated. History above the high watermark may itself be truncated and proves nothing.
  */
-function divergedAt(state: PartitionState, position: Position | undefined): Offset | undefined {
+function divergedAt(state: ReplicaState, position: Position | undefined): Offset | undefined {
   if (position === undefined || position.epoch === 0) return undefined;
   const { log, role, highWatermark } = state;
   const { epochs } = log;
@@ -147,7 +144,7 @@ function divergedAt(state: PartitionState, position: Position | undefined): Offs
  * leader is lost with everything it wrote, and a replica that never saw that epoch has as long a
  * log. Only a token names its record's epoch exactly; other positions may name one not yet copied.
  */
-function replacedAt(state: PartitionState, token: Position | undefined): Offset | undefined {
+function replacedAt(state: ReplicaState, token: Position | undefined): Offset | undefined {
   const { log, highWatermark } = state;
   if (token === undefined || token.epoch === 0) return undefined;
   const isKept = token.offset > log.logStartOffset && token.offset <= highWatermark;

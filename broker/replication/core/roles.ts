@@ -17,14 +17,14 @@ import { electionReportLimit } from './leadership-transfer.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import { forgetRemovedFollowers } from './progress.ts';
 import { maybePropose } from './proposals.ts';
-import type { PartitionState } from './state.ts';
+import type { ReplicaState } from './state.ts';
 import { continuesUploaded, mustCheckUploaded } from './uploaded-log.ts';
 
 /**
  * Applies metadata: switches role if the leader or its epoch changed, otherwise updates the ISR.
  */
 export function onMetadata(
-  state: PartitionState,
+  state: ReplicaState,
   metadata: PartitionMetadata,
   effects: Effect[],
 ): void {
@@ -67,7 +67,7 @@ function hasRejoinedIsr(
 
 /** Repeats the election report if that election is still open. */
 export function onReportRequested(
-  state: PartitionState,
+  state: ReplicaState,
   request: ReportRequested,
   effects: Effect[],
 ): void {
@@ -78,13 +78,13 @@ export function onReportRequested(
 }
 
 /** Stops the replica permanently. Pending requests fail as `maybe-written`. */
-export function onStop(state: PartitionState, effects: Effect[]): void {
+export function onStop(state: ReplicaState, effects: Effect[]): void {
   leaveRole(state, effects);
   state.role = { kind: 'stopped', reason: 'stop' };
 }
 
 /** True if the replica was elected, and will lead once it has truncated or checked its log. */
-export function waitsToLead({ role, metadata, self, forfeitedEpoch }: PartitionState): boolean {
+export function waitsToLead({ role, metadata, self, forfeitedEpoch }: ReplicaState): boolean {
   return role.kind === 'electing' && metadata?.leader === self && role.epoch > forfeitedEpoch;
 }
 
@@ -94,7 +94,7 @@ export function waitsToLead({ role, metadata, self, forfeitedEpoch }: PartitionS
  * repeats this input after each of these steps.
  */
 export function onManifestClaimed(
-  state: PartitionState,
+  state: ReplicaState,
   { leaderEpoch, uploaded, lastBatchDiffers }: ManifestClaimed,
   effects: Effect[],
 ): void {
@@ -110,13 +110,13 @@ export function onManifestClaimed(
 }
 
 /** Fails pending requests and closes the streams of the current role (rule step-down-fails-writes). */
-export function leaveRole(state: PartitionState, effects: Effect[]): void {
+export function leaveRole(state: ReplicaState, effects: Effect[]): void {
   const role = state.role;
   if (role.kind === 'leader') stepDown(state, role, effects);
   if (role.kind === 'follower') effects.push({ kind: 'close-stream', stream: role.stream });
 }
 
-function takeRole(state: PartitionState, metadata: PartitionMetadata, effects: Effect[]): void {
+function takeRole(state: ReplicaState, metadata: PartitionMetadata, effects: Effect[]): void {
   const epoch = metadata.leaderEpoch;
   if (metadata.leader === undefined) return enterElection(state, epoch, effects);
   leaveRole(state, effects);
@@ -136,7 +136,7 @@ function takeRole(state: PartitionState, metadata: PartitionMetadata, effects: E
   emitEvent(effects, { event: 'may-not-lead', leaderEpoch: epoch });
 }
 
-function enterElection(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): void {
+function enterElection(state: ReplicaState, epoch: LeaderEpoch, effects: Effect[]): void {
   const limit = electionReportLimit(state);
   // Stop appending, acknowledging and reporting under the old epoch first. Otherwise a record could
   // be acknowledged that the election report does not cover (rule elections-compare-logs).
@@ -151,7 +151,7 @@ function enterElection(state: PartitionState, epoch: LeaderEpoch, effects: Effec
   });
 }
 
-function sendElectionReport(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): void {
+function sendElectionReport(state: ReplicaState, epoch: LeaderEpoch, effects: Effect[]): void {
   effects.push({
     kind: 'election-report',
     leaderEpoch: epoch,
@@ -163,7 +163,7 @@ function sendElectionReport(state: PartitionState, epoch: LeaderEpoch, effects: 
   });
 }
 
-function reportedEnd({ role, log }: PartitionState): Offset {
+function reportedEnd({ role, log }: ReplicaState): Offset {
   const limit = role.kind === 'electing' ? role.electionReportLimit : undefined;
   return limit !== undefined && limit < log.storedEnd ? limit : log.storedEnd;
 }

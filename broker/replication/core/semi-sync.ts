@@ -2,8 +2,8 @@
  * The `semi-sync` acks level: a write is acknowledged once k members of the committed ISR,
  * including the leader, have stored it. k is the topic's `semi.sync.replicas` (rule elections-compare-logs).
  *
- * The committed *semi-sync set* contains every replica that may hold such a record. An election
- * that lacks reports from fewer than k of them therefore includes at least one holder. The set is
+ * The committed *semi-sync set* contains every replica that may hold such a record. Each record
+ * has k holders, so an election hears from one if at most k − 1 members are missing. The set is
  * *opened* on first use, *settled* to match the ISR and the configured k, and *closed* when idle.
  *
  * Invariants, none of which depends on a clock:
@@ -15,11 +15,11 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { type Effect, emitEvent } from './effects.ts';
 import { countCopies } from './metadata.ts';
-import type { Leader, PartitionState } from './state.ts';
+import type { Leader, ReplicaState } from './state.ts';
 import { countedEnd } from './watermark.ts';
 
 /** The highest offset that may be acknowledged: k members have stored everything below it. */
-export function semiSyncEnd(state: PartitionState, leader: Leader): Offset {
+export function semiSyncEnd(state: ReplicaState, leader: Leader): Offset {
   const { pending, committed } = leader;
   const k = requiredReplicas(state, leader);
   const own = countedEnd(state, leader, state.self);
@@ -36,7 +36,7 @@ export function semiSyncEnd(state: PartitionState, leader: Leader): Offset {
 }
 
 /** The k that an acknowledgement needs: the largest of the configured, committed and proposed k. */
-function requiredReplicas(state: PartitionState, leader: Leader): number {
+function requiredReplicas(state: ReplicaState, leader: Leader): number {
   const configured = state.metadata?.settings.semiSyncReplicas ?? 0;
   if (configured === 0) return 0;
   const settling = leader.pending?.settlingReplicas ?? 0;
@@ -50,7 +50,7 @@ const maxIdleMs = 60_000;
 
 /** Decides which change of the set to propose. */
 export function nextSemiSyncChange(
-  state: PartitionState,
+  state: ReplicaState,
   leader: Leader,
 ): SemiSyncChange | undefined {
   const { committed, waiting, semiSync } = leader;
@@ -79,7 +79,7 @@ export function nextSemiSyncChange(
 
 /** Ends the fallback once k members have stored everything written before it began. */
 export function maybeRecover(
-  state: PartitionState,
+  state: ReplicaState,
   leader: Leader,
   end: Offset,
   effects: Effect[],
@@ -94,7 +94,7 @@ export function maybeRecover(
 /**
  * If the set was closed in the meantime, count the ISR, with which the next write would open it.
  */
-function isHeldWithoutSet(state: PartitionState, leader: Leader, end: Offset): boolean {
+function isHeldWithoutSet(state: ReplicaState, leader: Leader, end: Offset): boolean {
   if (leader.committed.semiSyncMembers.length > 0 || leader.pending !== undefined) return false;
   const k = requiredReplicas(state, leader);
   return k > 0 && countIsrHolders(state, leader, end) >= k;
@@ -104,11 +104,11 @@ function isHeldWithoutSet(state: PartitionState, leader: Leader, end: Offset): b
  * Settling needs as many holders as the new k, which elections will use. An earlier, larger k may
  * never be reachable again, because its replicas were reassigned away or have died.
  */
-function canSettle(state: PartitionState, leader: Leader, needed: number): boolean {
+function canSettle(state: ReplicaState, leader: Leader, needed: number): boolean {
   return countIsrHolders(state, leader, leader.semiSync.acknowledgedEnd) >= needed;
 }
 
-function countIsrHolders(state: PartitionState, leader: Leader, end: Offset): number {
+function countIsrHolders(state: ReplicaState, leader: Leader, end: Offset): number {
   let holders = 0;
   for (const node of leader.committed.isr) {
     const stored = countedEnd(state, leader, node);
@@ -117,7 +117,7 @@ function countIsrHolders(state: PartitionState, leader: Leader, end: Offset): nu
   return holders;
 }
 
-function countHolders(state: PartitionState, leader: Leader, end: Offset): number {
+function countHolders(state: ReplicaState, leader: Leader, end: Offset): number {
   // This runs for every report, so the holders are listed only if some may be duplicates.
   const holders: NodeId[] | undefined = state.metadata?.duplicates && [];
   let count = 0;
@@ -131,7 +131,7 @@ function countHolders(state: PartitionState, leader: Leader, end: Offset): numbe
 }
 
 /** A node's counted end, provided that it is in the set and not being removed from the ISR. */
-function memberEnd(state: PartitionState, leader: Leader, node: NodeId): Offset | undefined {
+function memberEnd(state: ReplicaState, leader: Leader, node: NodeId): Offset | undefined {
   const { committed, pending } = leader;
   if (pending?.removed.includes(node) === true) return undefined;
   if (!committed.semiSyncMembers.includes(node)) return undefined;
@@ -139,7 +139,7 @@ function memberEnd(state: PartitionState, leader: Leader, node: NodeId): Offset 
 }
 
 /** True while the leader acknowledges semi-sync writes on its own. */
-export function isFallingBack({ role, metadata }: PartitionState): boolean {
+export function isFallingBack({ role, metadata }: ReplicaState): boolean {
   const settings = metadata?.settings;
   if (settings?.semiSyncOnTimeout !== 'degrade' || settings.semiSyncReplicas === 0) return false;
   return role.kind === 'leader' && role.semiSync.fallbackUntil !== undefined;

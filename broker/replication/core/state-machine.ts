@@ -30,7 +30,7 @@ import {
 import { onProduce } from './produce.ts';
 import { onFollowerClosed, onFollowerOpened, onFollowerReported } from './progress.ts';
 import { onManifestClaimed, onMetadata, onReportRequested, onStop } from './roles.ts';
-import type { PartitionState } from './state.ts';
+import type { ReplicaState } from './state.ts';
 
 /** A replica's initial state, recovered from disk or empty. */
 export interface PartitionStart {
@@ -55,7 +55,7 @@ export interface PartitionStart {
 }
 
 /** Creates a replica that has applied no metadata yet. */
-export function createPartition(start: PartitionStart): PartitionState {
+export function createPartition(start: PartitionStart): ReplicaState {
   invariant(
     start.logStartOffset <= start.logEndOffset,
     'the log start offset must not exceed the log end offset',
@@ -92,13 +92,13 @@ export function createPartition(start: PartitionStart): PartitionState {
  * Applies `input` to `state` and appends the resulting effects to `effects`. A stopped replica only
  * rejects produce requests, open requests and leadership.
  */
-export function step(state: PartitionState, input: Input, effects: Effect[]): void {
+export function step(state: ReplicaState, input: Input, effects: Effect[]): void {
   const { role, highWatermark } = state;
   dispatch(state, input, effects);
   assertStep(state, role, highWatermark);
 }
 
-function dispatch(state: PartitionState, input: Input, effects: Effect[]): void {
+function dispatch(state: ReplicaState, input: Input, effects: Effect[]): void {
   if (state.role.kind === 'stopped') {
     if (input.kind === 'produce') onProduce(state, input, effects);
     if (input.kind === 'follower-opened') onFollowerOpened(state, input, effects);

@@ -21,9 +21,9 @@ import type { IsrProposal } from './effects.ts';
 import type { RequestToken } from './inputs.ts';
 import type { CommittedIsr, PartitionMetadata } from './metadata.ts';
 
-export interface PartitionState {
+export interface ReplicaState {
   readonly self: NodeId;
-  /** This incarnation of the broker. */
+  /** Identifies this incarnation of the broker. Every restart gets a higher one. */
   readonly brokerEpoch: BrokerEpoch;
   /** The last applied metadata. Its partition epoch never decreases. */
   metadata: PartitionMetadata | undefined;
@@ -49,7 +49,6 @@ export interface PartitionState {
 
 /** The state machine's view of the log, which runs ahead of the files. */
 interface LogState {
-  /** The log start offset. */
   logStartOffset: Offset;
   /** The log end offset, including appends that have not been written yet. */
   logEndOffset: Offset;
@@ -59,7 +58,7 @@ interface LogState {
   truncations: number;
   /** While a truncation is in flight, nothing is appended or reported (rule truncation-is-crash-safe). */
   isTruncating: boolean;
-  /** The epochs that have records. A pure function of the log. */
+  /** Where each epoch starts. The last may have no records, if this replica led it before a restart. */
   epochs: EpochStart[];
 }
 

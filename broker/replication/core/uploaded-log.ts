@@ -19,7 +19,7 @@ import {
   type ReadRequest,
   type ReadVerdict,
 } from './reading.ts';
-import type { PartitionState } from './state.ts';
+import type { ReplicaState } from './state.ts';
 
 export interface UploadedLog {
   readonly startOffset: Offset;
@@ -32,7 +32,7 @@ export interface UploadedLog {
  * verified an epoch since the loss has followed a leader that did so.
  */
 export function mustCheckUploaded(
-  { verifiedEpoch }: PartitionState,
+  { verifiedEpoch }: ReplicaState,
   { settings, uncleanEpoch, leaderEpoch }: PartitionMetadata,
 ): boolean {
   return (
@@ -44,7 +44,7 @@ export function mustCheckUploaded(
 
 /** Whether the log reaches the end of the uploaded records, and belongs to the same history. */
 export function continuesUploaded(
-  log: Pick<PartitionState['log'], 'logStartOffset' | 'logEndOffset' | 'epochs'>,
+  log: Pick<ReplicaState['log'], 'logStartOffset' | 'logEndOffset' | 'epochs'>,
   { endOffset, epochs }: UploadedLog,
 ): boolean {
   if (log.logEndOffset < endOffset) return false;
@@ -55,7 +55,7 @@ export function continuesUploaded(
 
 /** Decides a read below the local log start offset. */
 export function decideRemoteRead(
-  state: PartitionState,
+  state: ReplicaState,
   uploaded: UploadedLog | undefined,
   request: ReadRequest,
 ): ReadVerdict {
@@ -79,7 +79,7 @@ export function decideRemoteRead(
  * neither history, and naming an earlier one would tell the consumer that its records were lost.
  */
 export function endOfEpochWithUploaded(
-  state: PartitionState,
+  state: ReplicaState,
   uploaded: UploadedLog | undefined,
   epoch: LeaderEpoch,
 ): Position | undefined {
@@ -91,7 +91,7 @@ export function endOfEpochWithUploaded(
 }
 
 /** A copy of the state whose log includes the uploaded records, for deciding reads. */
-function withUploaded(state: PartitionState, uploaded: UploadedLog | undefined): PartitionState {
+function withUploaded(state: ReplicaState, uploaded: UploadedLog | undefined): ReplicaState {
   const { log } = state;
   if (uploaded === undefined || uploaded.startOffset >= log.logStartOffset) return state;
   const older = uploaded.epochs.filter(({ startOffset }) => startOffset < log.logStartOffset);

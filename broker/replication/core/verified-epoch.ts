@@ -14,11 +14,11 @@ import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts'
 import { type LeaderEpoch, leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
 import { type EpochHistory, latestEpoch } from '../../storage/core/epoch-history.ts';
 import type { Effect } from './effects.ts';
-import type { PartitionState } from './state.ts';
+import type { ReplicaState } from './state.ts';
 
 /** Persists `epoch` as verified once the stored log reaches its start, at most once per epoch. */
 export function maybeVerify(
-  state: PartitionState,
+  state: ReplicaState,
   epoch: LeaderEpoch,
   epochStart: Offset,
   effects: Effect[],
@@ -41,7 +41,7 @@ export function agreedEpoch(verified: LeaderEpoch | undefined, history: EpochHis
  * Any other epoch is kept. An in-sync replica is also emptied when all records are deleted, and
  * without its epoch it would lose a clean election to a replica that is far behind.
  */
-export function forgetLostEpoch(state: PartitionState, effects: Effect[]): void {
+export function forgetLostEpoch(state: ReplicaState, effects: Effect[]): void {
   const { metadata, persistingEpoch } = state;
   if (persistingEpoch === 0 || !predatesUncleanElection(persistingEpoch, metadata?.uncleanEpoch))
     return;

@@ -13,7 +13,7 @@ import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { epochAt } from '../../storage/core/epoch-history.ts';
 import { type Effect, emitEvent } from './effects.ts';
 import { maybeRecover, semiSyncEnd } from './semi-sync.ts';
-import type { Leader, PartitionState, Waiter } from './state.ts';
+import type { Leader, ReplicaState, Waiter } from './state.ts';
 
 /** Inserts a waiter in offset order. Only duplicates land before the tail. */
 export function enqueue(queue: Waiter[], waiter: Waiter): void {
@@ -24,7 +24,7 @@ export function enqueue(queue: Waiter[], waiter: Waiter): void {
 }
 
 /** Acknowledges every request that has met its acks level. */
-export function completeWaiters(state: PartitionState, leader: Leader, effects: Effect[]): void {
+export function completeWaiters(state: ReplicaState, leader: Leader, effects: Effect[]): void {
   const { waiting, semiSync } = leader;
   if (waiting.leader.length > 0) {
     acknowledgeBelow(state, waiting.leader, state.log.storedEnd, effects);
@@ -36,7 +36,7 @@ export function completeWaiters(state: PartitionState, leader: Leader, effects: 
 }
 
 export function acknowledge(
-  state: PartitionState,
+  state: ReplicaState,
   waiter: Pick<Waiter, 'token' | 'baseOffset' | 'endOffset' | 'isDuplicate'>,
   isFallback: boolean,
   effects: Effect[],
@@ -62,7 +62,7 @@ export function acknowledge(
 }
 
 /** Fails requests that have timed out, or lets them fall back if the topic allows it. */
-export function expireWaiters(state: PartitionState, leader: Leader, effects: Effect[]): void {
+export function expireWaiters(state: ReplicaState, leader: Leader, effects: Effect[]): void {
   const { waiting, nowMs } = leader;
   trackFirstExpired(state, leader);
   fallBackIfOverdue(state, leader, effects);
@@ -82,7 +82,7 @@ export function failQueue(queue: Waiter[], code: ErrorCode, effects: Effect[]): 
   queue.length = 0;
 }
 
-function completeSemiSync(state: PartitionState, leader: Leader, effects: Effect[]): void {
+function completeSemiSync(state: ReplicaState, leader: Leader, effects: Effect[]): void {
   const { waiting, semiSync } = leader;
   const end = semiSyncEnd(state, leader);
   const acknowledgedEnd = acknowledgeBelow(state, waiting.semiSync, end, effects);
@@ -100,7 +100,7 @@ function completeSemiSync(state: PartitionState, leader: Leader, effects: Effect
 
 /** Acknowledges the head of a queue; returns the greatest end acknowledged, or 0. */
 function acknowledgeBelow(
-  state: PartitionState,
+  state: ReplicaState,
   queue: Waiter[],
   end: Offset,
   effects: Effect[],
@@ -117,7 +117,7 @@ function acknowledgeBelow(
   return reached;
 }
 
-function acknowledgeFallback(state: PartitionState, leader: Leader, effects: Effect[]): void {
+function acknowledgeFallback(state: ReplicaState, leader: Leader, effects: Effect[]): void {
   const queue = leader.waiting.semiSync;
   let count = 0;
   for (const waiter of queue) {
@@ -128,7 +128,7 @@ function acknowledgeFallback(state: PartitionState, leader: Leader, effects: Eff
   if (count > 0) queue.splice(0, count);
 }
 
-function trackFirstExpired(state: PartitionState, leader: Leader): void {
+function trackFirstExpired(state: ReplicaState, leader: Leader): void {
   const { semiSync, waiting, nowMs } = leader;
   const wanted = state.metadata?.settings.semiSyncReplicas ?? 0;
   const end = semiSync.firstExpired?.endOffset;
@@ -139,7 +139,7 @@ function trackFirstExpired(state: PartitionState, leader: Leader): void {
 }
 
 /** The first overdue request starts the fallback, which lasts until k members have caught up. */
-function fallBackIfOverdue(state: PartitionState, leader: Leader, effects: Effect[]): void {
+function fallBackIfOverdue(state: ReplicaState, leader: Leader, effects: Effect[]): void {
   const { semiSync, waiting, nowMs } = leader;
   if (!state.isLeaseHeld) return;
   const isOverdue = (semiSync.firstExpired?.fallbackAtMs ?? Infinity) <= nowMs;
@@ -175,7 +175,7 @@ function fail(token: number, code: ErrorCode, effects: Effect[]): void {
 }
 
 /** The replicas known to have stored everything below `end`, this one first. */
-export function storedBy({ self, log, role }: PartitionState, end: Offset): NodeId[] {
+export function storedBy({ self, log, role }: ReplicaState, end: Offset): NodeId[] {
   const holders: NodeId[] = log.storedEnd >= end ? [self] : [];
   if (role.kind !== 'leader') return holders;
   for (const [node, { storedEnd }] of role.followers)

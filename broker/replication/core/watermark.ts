@@ -10,13 +10,13 @@
  *   without the counted records could still win an election.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
-import type { Offset } from '../../../proto/model/offset.ts';
+import { minOffset, type Offset } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
 import { isBelowMinIsr } from './metadata.ts';
-import type { Leader, PartitionState } from './state.ts';
+import type { Leader, ReplicaState } from './state.ts';
 
 /** Moves a leader's watermark as far as the reports allow. */
-export function advanceWatermark(state: PartitionState, leader: Leader, effects: Effect[]): void {
+export function advanceWatermark(state: ReplicaState, leader: Leader, effects: Effect[]): void {
   const { committed, pending } = leader;
   if (isBelowMinIsr(state, leader)) return;
   let lowest: Offset | undefined;
@@ -26,14 +26,14 @@ export function advanceWatermark(state: PartitionState, leader: Leader, effects:
     if (lowest === undefined || end < lowest) lowest = end;
   }
   if (lowest === undefined) return;
-  const joining = leader.awaited && countedEnd(state, leader, leader.awaited.node);
-  if (joining !== undefined && joining <= state.highWatermark) return; // Rule watermark-waits-for-joiners.
-  raiseWatermark(state, joining !== undefined && joining < lowest ? joining : lowest, effects);
+  // A follower that is about to join the ISR counts too (rule watermark-waits-for-joiners).
+  const joinerEnd = leader.awaited && countedEnd(state, leader, leader.awaited.node);
+  raiseWatermark(state, minOffset(lowest, joinerEnd ?? lowest), effects);
 }
 
 /** Raises the high watermark, capped at the log end offset. A lower value is stale and ignored. */
-export function raiseWatermark(state: PartitionState, target: Offset, effects: Effect[]): void {
-  const reached = target < state.log.logEndOffset ? target : state.log.logEndOffset;
+export function raiseWatermark(state: ReplicaState, target: Offset, effects: Effect[]): void {
+  const reached = minOffset(target, state.log.logEndOffset);
   if (reached <= state.highWatermark) return;
   state.highWatermark = reached;
   effects.push({ kind: 'watermark', offset: reached });
@@ -43,11 +43,7 @@ export function raiseWatermark(state: PartitionState, target: Offset, effects: E
  * A replica's stored end, or undefined until it has verified this epoch. That includes the leader,
  * which must first store everything it had when it was elected.
  */
-export function countedEnd(
-  state: PartitionState,
-  leader: Leader,
-  node: NodeId,
-): Offset | undefined {
+export function countedEnd(state: ReplicaState, leader: Leader, node: NodeId): Offset | undefined {
   if (node !== state.self) return leader.followers.get(node)?.storedEnd;
   const isVerified = state.verifiedEpoch >= leader.epoch;
   return isVerified ? state.log.storedEnd : undefined;

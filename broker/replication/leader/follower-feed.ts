@@ -1,6 +1,6 @@
 /**
- * The leader side of replication to one follower broker. A single stream carries every partition
- * that this broker leads and the other follows.
+ * The leader side of replication to one follower broker. A single link stream carries every partition
+ * that this broker leads and the other follows. What the core calls a stream is one partition's slot in it.
  *
  * Unlike in Kafka, batches are pushed as they are appended, without copying the producer's buffers.
  * The output of one event-loop tick is coalesced into few frames. The stream's credit limits the

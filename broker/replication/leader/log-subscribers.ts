@@ -1,4 +1,4 @@
-import type { PartitionState } from '../core/state.ts';
+import type { ReplicaState } from '../core/state.ts';
 
 /** A follower's stream of one partition, as the leader replica sees it. */
 export interface LogSubscriber {
@@ -9,10 +9,10 @@ export interface LogSubscriber {
 
 /** The streams to the followers of one replica. */
 export class LogSubscribers {
-  readonly #state: PartitionState;
+  readonly #state: ReplicaState;
   #all: readonly LogSubscriber[] = [];
 
-  constructor(state: PartitionState) {
+  constructor(state: ReplicaState) {
     this.#state = state;
   }
 

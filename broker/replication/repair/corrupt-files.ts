@@ -48,8 +48,9 @@ export class CorruptFiles {
     const error = asLogError(caught);
     // A missing file may just have been truncated or deleted. The scrub will decide.
     const isMissing = caught instanceof FileSystemError && caught.isMissing;
-    const path = isMissing ? caught.path : String(error.details['path']);
-    if ((isMissing || error.code === 'CORRUPT_LOG') && !this.#seen.has(path)) {
+    const path = isMissing ? caught.path : error.details['path'];
+    const isCorrupt = isMissing || error.code === 'CORRUPT_LOG';
+    if (isCorrupt && typeof path === 'string' && !this.#seen.has(path)) {
       this.#seen.add(path);
       this.#queue.push(path);
       this.#onNew();

@@ -210,7 +210,7 @@ export class ProducerState {
   }
 
   /** Records any batch of the log. Returns false, changing nothing, for a malformed marker. */
-  applyStored(bytes: Buffer, header: BatchHeader, appendTimeMs: number): boolean {
+  applyBatch(bytes: Buffer, header: BatchHeader, appendTimeMs: number): boolean {
     if (isControl(header)) {
       const marker = decodeMarker(bytes, header);
       if (marker !== undefined) this.#applyMarker(marker, header.baseOffset, appendTimeMs);

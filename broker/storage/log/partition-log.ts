@@ -176,7 +176,7 @@ export class PartitionLog {
     const epoch = leaderEpoch(header.leaderEpoch);
     if (epoch !== latestEpoch(metadata.epochs))
       metadata.epochs = beginEpoch(metadata.epochs, epoch, baseOffset);
-    const isValid = producers.applyStored(bytes, header, nowMs);
+    const isValid = producers.applyBatch(bytes, header, nowMs);
     invariant(isValid, 'an appended control batch is a transaction marker');
     this.#writer.enqueue({ bytes, baseOffset, endOffset: lastOffset + 1, maxTimestamp });
   }

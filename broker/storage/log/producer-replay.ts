@@ -83,7 +83,7 @@ async function replay(context: LogContext, request: ReplayRequest): Promise<Prod
         if (!isStrict && !crcMatches(chunk, header) && !isPlausible(header, state))
           return 'continue';
         // Compaction may have merged empty batches across the snapshot's end.
-        const isValid = header.lastOffset < from || state.applyStored(chunk, header, nowMs);
+        const isValid = header.lastOffset < from || state.applyBatch(chunk, header, nowMs);
         if (isStrict && !isValid)
           throw corruptionError(segment, position, 'invalid transaction marker');
         return 'continue';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { PartitionState } from '../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../broker/replication/core/state.ts';
 import { ReplicaStatus } from '../../../broker/replication/replica-status.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
@@ -19,7 +19,7 @@ import {
 const hour = 3_600_000;
 
 /** The lags at `nowMs`, of a replica that has led since `leaderSinceMs`. */
-function followerLags(state: PartitionState, nowMs: number, leaderSinceMs: number) {
+function followerLags(state: ReplicaState, nowMs: number, leaderSinceMs: number) {
   let now = leaderSinceMs;
   const status = new ReplicaStatus(state, { now: () => now });
   status.onRoleChanged();
@@ -27,13 +27,13 @@ function followerLags(state: PartitionState, nowMs: number, leaderSinceMs: numbe
   return status.followerLags();
 }
 
-function lagOfNode3(state: PartitionState, nowMs: number): number | undefined {
+function lagOfNode3(state: ReplicaState, nowMs: number): number | undefined {
   const lags = followerLags(state, nowMs, 1_000);
   return lags.find((lag) => lag.nodeId === 3)?.ms;
 }
 
 /** Node 3 has everything at 2 s. */
-function caughtUp(): PartitionState {
+function caughtUp(): ReplicaState {
   const state = leader();
   report(state, 3, 0);
   fireTimer(state, 2_000, 100);

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import type { Leader, PartitionState } from '../../../broker/replication/core/state.ts';
+import type { Leader, ReplicaState } from '../../../broker/replication/core/state.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { leader, produce } from '../../broker/replication/core/builders.ts';
 import { checkCoreState } from './core-state.ts';
 
-type Corruption = (state: PartitionState, role: Leader) => unknown;
+type Corruption = (state: ReplicaState, role: Leader) => unknown;
 
 describe('the checker of the replication core’s state', () => {
   it.each<[string, Corruption]>([

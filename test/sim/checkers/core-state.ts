@@ -4,16 +4,16 @@
  */
 
 import { lastEpoch } from '../../../broker/replication/core/divergence.ts';
-import type { Leader, PartitionState } from '../../../broker/replication/core/state.ts';
+import type { Leader, ReplicaState } from '../../../broker/replication/core/state.ts';
 import { Violation } from '../world.ts';
 
 /** Throws if the state breaks a promise. */
-export function checkCoreState(state: PartitionState): void {
+export function checkCoreState(state: ReplicaState): void {
   const [broken] = brokenPromises(state);
   if (broken !== undefined) throw new Violation('core-state', `node ${state.self}: ${broken}`);
 }
 
-function* brokenPromises(state: PartitionState): Iterable<string> {
+function* brokenPromises(state: ReplicaState): Iterable<string> {
   const { role, metadata, log } = state;
   if ('epoch' in role && role.epoch !== metadata?.leaderEpoch)
     yield `the role's epoch ${role.epoch} is not that of the metadata`;
@@ -34,7 +34,7 @@ function* brokenPromises(state: PartitionState): Iterable<string> {
   yield* brokenWaiters(state, role);
 }
 
-function* brokenProgress({ log }: PartitionState, leader: Leader): Iterable<string> {
+function* brokenProgress({ log }: ReplicaState, leader: Leader): Iterable<string> {
   for (const [node, { storedEnd, logEndOffset }] of leader.followers) {
     if (logEndOffset > log.logEndOffset) yield `follower ${node} is beyond the leader's log`;
     if (storedEnd !== undefined && (storedEnd < leader.epochStart || storedEnd > logEndOffset))
@@ -42,7 +42,7 @@ function* brokenProgress({ log }: PartitionState, leader: Leader): Iterable<stri
   }
 }
 
-function* brokenIsr({ self }: PartitionState, { committed, pending }: Leader): Iterable<string> {
+function* brokenIsr({ self }: ReplicaState, { committed, pending }: Leader): Iterable<string> {
   if (!committed.isr.includes(self)) yield 'the leader is not in its ISR';
   if (pending === undefined) return;
   const proposed = pending.proposal.isr.map(({ nodeId }) => nodeId);
@@ -52,7 +52,7 @@ function* brokenIsr({ self }: PartitionState, { committed, pending }: Leader): I
     yield 'the pending proposal is not based on the committed ISR';
 }
 
-function* brokenWaiters(state: PartitionState, { waiting }: Leader): Iterable<string> {
+function* brokenWaiters(state: ReplicaState, { waiting }: Leader): Iterable<string> {
   const { logEndOffset, storedEnd } = state.log;
   const queues = Object.values(waiting);
   const tokens = queues.flat().map(({ token }) => token);

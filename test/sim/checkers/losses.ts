@@ -6,7 +6,7 @@
  */
 
 import { lastEpoch } from '../../../broker/replication/core/divergence.ts';
-import type { Leader, PartitionState } from '../../../broker/replication/core/state.ts';
+import type { Leader, ReplicaState } from '../../../broker/replication/core/state.ts';
 import { type EpochHistory, epochAt } from '../../../broker/storage/core/epoch-history.ts';
 import type { ReplicaChange, ReplicaChecker, SeenReplica } from './replica-watch.ts';
 
@@ -80,7 +80,7 @@ export class LossTracker implements ReplicaChecker {
   #onElected(
     partitionKey: string,
     lineage: Lineage,
-    { log, metadata }: PartitionState,
+    { log, metadata }: ReplicaState,
     role: Leader,
   ): void {
     const { epoch, epochStart } = role;
@@ -112,12 +112,12 @@ export class LossTracker implements ReplicaChecker {
  * Whether the replica has yet to reconcile after an unclean election, and may truncate committed
  * records.
  */
-export function isFromBeforeLoss({ metadata, verifiedEpoch }: PartitionState): boolean {
+export function isFromBeforeLoss({ metadata, verifiedEpoch }: ReplicaState): boolean {
   return verifiedEpoch < (metadata?.uncleanEpoch ?? -1);
 }
 
 /** Returns the latest epoch whose history the log is known to follow. */
-export function reachedEpoch({ role, log, verifiedEpoch }: PartitionState): number {
+export function reachedEpoch({ role, log, verifiedEpoch }: ReplicaState): number {
   return role.kind === 'leader' ? role.epoch : Math.max(verifiedEpoch, lastEpoch(log) ?? -1);
 }
 

@@ -519,9 +519,9 @@ function waitingReason({ isr, elr, unconfirmed }: PartitionState, verdict: Undec
   const restarted = without(unconfirmed, verdict.waitingFor);
   if (restarted.length > 0)
     return `broker ${restarted.join(', ')} restarted uncleanly and may have lost the end of its log; waiting for broker ${verdict.waitingFor.join(', ')} to compare logs`;
-  const { lacksEligible, lacksSemiSync } = verdict;
+  const { lacksAcksAll, lacksSemiSync } = verdict;
   const cause = [
-    ...(lacksEligible ? ['no ISR or ELR member has reported its log'] : []),
+    ...(lacksAcksAll ? ['no ISR or ELR member has reported its log'] : []),
     ...(lacksSemiSync ? ['too many semi-sync members are missing'] : []),
   ];
   return cause.join(', ');

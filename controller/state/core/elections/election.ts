@@ -67,7 +67,6 @@ export interface ElectionReport {
   readonly lastEpoch?: LeaderEpoch | undefined;
   /** Where the records of that epoch begin. */
   readonly lastEpochStart?: Offset | undefined;
-  /** The log start offset. */
   readonly logStart: Offset;
 }
 
@@ -80,7 +79,7 @@ export type ElectionVerdict =
   | {
       readonly kind: 'waiting';
       /** The members of ISR ∪ ELR that responded may all lack a record acknowledged at `all`. */
-      readonly lacksEligible: boolean;
+      readonly lacksAcksAll: boolean;
       /** The semi-sync members that responded may all lack a record acknowledged at `semi-sync`. */
       readonly lacksSemiSync: boolean;
       readonly waitingFor: readonly NodeId[];
@@ -147,14 +146,14 @@ function waitingVerdict(
   election: ElectionInput,
   reported: readonly NodeId[],
 ): ElectionVerdict | undefined {
-  const lacksEligible = !coversAcksAll(election, reported);
+  const lacksAcksAll = !coversAcksAll(election, reported);
   const lacksSemiSync = !coversSemiSync(election, reported);
-  if (reported.length > 0 && !lacksEligible && !lacksSemiSync) return undefined;
+  if (reported.length > 0 && !lacksAcksAll && !lacksSemiSync) return undefined;
   const needed = union(
-    lacksEligible ? [...election.isr, ...election.elr] : [],
+    lacksAcksAll ? [...election.isr, ...election.elr] : [],
     lacksSemiSync ? election.semiSyncMembers : [],
   );
-  return { kind: 'waiting', lacksEligible, lacksSemiSync, waitingFor: without(needed, reported) };
+  return { kind: 'waiting', lacksAcksAll, lacksSemiSync, waitingFor: without(needed, reported) };
 }
 
 /**
@@ -260,7 +259,7 @@ function elect(
   isUnclean: boolean,
 ): ElectionVerdict {
   if (winner === undefined) {
-    return { kind: 'waiting', lacksEligible: true, lacksSemiSync: false, waitingFor: election.isr };
+    return { kind: 'waiting', lacksAcksAll: true, lacksSemiSync: false, waitingFor: election.isr };
   }
   const { nodeId: leader, brokerEpoch } = winner;
   const isBetter = (report: ElectionReport): boolean =>

@@ -4,7 +4,7 @@ import {
   type ProvedReplica,
 } from '../../../../broker/api/fetch/leadership-prover.ts';
 import { latestOffset } from '../../../../broker/replication/core/reading.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../../broker/replication/core/state.ts';
 import type { Failure } from '../../../../proto/generated/highwater/v1/common.ts';
 import {
   type FetchResponse,
@@ -55,7 +55,7 @@ describe('leadership check for linearizable reads', () => {
   });
 
   async function requestProof(): Promise<void> {
-    const state = replica as unknown as PartitionState;
+    const state = replica as unknown as ReplicaState;
     const partition = {
       topicId: theTopic,
       partition: partitionNumber(0),

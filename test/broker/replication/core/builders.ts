@@ -14,7 +14,7 @@ import type {
   PartitionMetadata,
   PartitionSettings,
 } from '../../../../broker/replication/core/metadata.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../../broker/replication/core/state.ts';
 import {
   createPartition,
   type PartitionStart,
@@ -62,7 +62,7 @@ export function metadata(
 }
 
 /** A replica with `records` stored records of epoch 1, and no metadata yet. */
-export function replica(records = 0, overrides: Partial<PartitionStart> = {}): PartitionState {
+export function replica(records = 0, overrides: Partial<PartitionStart> = {}): ReplicaState {
   const history = records === 0 ? [] : [{ epoch: leaderEpoch(1), startOffset: offset(0) }];
   return createPartition({
     self: nodeId(1),
@@ -80,7 +80,7 @@ export function replica(records = 0, overrides: Partial<PartitionStart> = {}): P
 }
 
 /** Applies one input and returns its effects. */
-export function applyInput(state: PartitionState, input: Input): Effect[] {
+export function applyInput(state: ReplicaState, input: Input): Effect[] {
   const effects: Effect[] = [];
   step(state, input, effects);
   return effects;
@@ -91,7 +91,7 @@ export function leader(
   overrides: Partial<PartitionMetadata> = {},
   settings: Partial<PartitionSettings> = {},
   followers = [2, 3],
-): PartitionState {
+): ReplicaState {
   const state = replica();
   const fields = metadata(overrides, settings);
   applyInput(state, { kind: 'metadata', metadata: fields });
@@ -101,7 +101,7 @@ export function leader(
 }
 
 export function open(
-  state: PartitionState,
+  state: ReplicaState,
   follower: number,
   stream = 1,
   appliedEpoch = state.metadata?.partitionEpoch ?? partitionEpoch(0),
@@ -119,7 +119,7 @@ export function open(
 }
 
 export function report(
-  state: PartitionState,
+  state: ReplicaState,
   follower: number,
   stored: number,
   stream = 1,
@@ -137,13 +137,13 @@ export function report(
 }
 
 /** Closes the follower's first stream. */
-export function close(state: PartitionState, follower: number, nowMs = 0): Effect[] {
+export function close(state: ReplicaState, follower: number, nowMs = 0): Effect[] {
   const stream = { follower: nodeId(follower), brokerEpoch: brokerEpoch(follower), stream: 1 };
   return applyInput(state, { kind: 'follower-closed', ...stream, nowMs });
 }
 
 /** Delivers the controller's response to the latest proposal. */
-export function respondToProposal(state: PartitionState, response: ProposalOutcome): Effect[] {
+export function respondToProposal(state: ReplicaState, response: ProposalOutcome): Effect[] {
   const proposal = state.role.kind === 'leader' ? state.role.proposals : 0;
   const epoch = state.metadata?.leaderEpoch ?? leaderEpoch(0);
   return applyInput(state, { kind: 'proposal-resolved', leaderEpoch: epoch, proposal, response });
@@ -159,7 +159,7 @@ export function committed(
   return { kind: 'metadata', metadata: fields };
 }
 
-export function stored(state: PartitionState, end: number): Effect[] {
+export function stored(state: ReplicaState, end: number): Effect[] {
   return applyInput(state, {
     kind: 'stored',
     storedEnd: offset(end),
@@ -167,7 +167,7 @@ export function stored(state: PartitionState, end: number): Effect[] {
   });
 }
 
-export function produce(state: PartitionState, overrides: Partial<Produce> = {}): Effect[] {
+export function produce(state: ReplicaState, overrides: Partial<Produce> = {}): Effect[] {
   return applyInput(state, {
     kind: 'produce',
     token: 1,
@@ -182,7 +182,7 @@ export function produce(state: PartitionState, overrides: Partial<Produce> = {})
   });
 }
 
-export function fireTimer(state: PartitionState, nowMs: number, ableToServeMs = nowMs): Effect[] {
+export function fireTimer(state: ReplicaState, nowMs: number, ableToServeMs = nowMs): Effect[] {
   return applyInput(state, { kind: 'timer', nowMs, ableToServeMs });
 }
 
@@ -210,7 +210,7 @@ export function effectsOfKind<Kind extends Effect['kind']>(
 }
 
 /** Node 1 follows node 2 in epoch 3 and has `records` records of epoch 1. */
-export function follower(records: number, watermark = 0, uncleanEpoch?: number): PartitionState {
+export function follower(records: number, watermark = 0, uncleanEpoch?: number): ReplicaState {
   const state = replica(records, { highWatermark: offset(watermark) });
   const unclean = uncleanEpoch === undefined ? undefined : leaderEpoch(uncleanEpoch);
   const fields = metadata({
@@ -222,7 +222,7 @@ export function follower(records: number, watermark = 0, uncleanEpoch?: number):
   return state;
 }
 
-export function respondToOpen(state: PartitionState, response: OpenResponse) {
+export function respondToOpen(state: ReplicaState, response: OpenResponse) {
   const stream = state.streams;
   return applyInput(state, {
     kind: 'open-responded',
@@ -232,7 +232,7 @@ export function respondToOpen(state: PartitionState, response: OpenResponse) {
   });
 }
 
-export function started(state: PartitionState, epochStart: number, watermark = 0) {
+export function started(state: ReplicaState, epochStart: number, watermark = 0) {
   const ends = { epochStart: offset(epochStart), highWatermark: offset(watermark) };
   return respondToOpen(state, {
     kind: 'start',
@@ -242,13 +242,13 @@ export function started(state: PartitionState, epochStart: number, watermark = 0
   });
 }
 
-export function diverged(state: PartitionState, epoch: number | undefined, end: number) {
+export function diverged(state: ReplicaState, epoch: number | undefined, end: number) {
   const at = epoch === undefined ? undefined : leaderEpoch(epoch);
   return respondToOpen(state, { kind: 'diverged', epoch: at, endOffset: offset(end) });
 }
 
 export function replicated(
-  state: PartitionState,
+  state: ReplicaState,
   baseOffset: number,
   endOffset: number,
   watermark = 0,

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { joinWindowMs } from '../../../../broker/replication/core/joining.ts';
 import { needsTimer } from '../../../../broker/replication/core/leader.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../../broker/replication/core/state.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import {
   brokerEpoch,
@@ -24,14 +24,14 @@ import {
 } from './builders.ts';
 
 /** Appends one record, which both ISR members store. */
-function write(state: PartitionState): void {
+function write(state: ReplicaState): void {
   produce(state, { acks: 'none' });
   stored(state, state.log.logEndOffset);
   report(state, 2, state.log.logEndOffset);
 }
 
 /** Node 3 takes `tookMs` to store the first record, by which time there is a second. */
-function chasing(tookMs: number): PartitionState {
+function chasing(tookMs: number): ReplicaState {
   const state = leader({ isr: nodes(1, 2) });
   write(state);
   report(state, 3, 0);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { needsTimer } from '../../../../broker/replication/core/leader.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../../broker/replication/core/state.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
@@ -284,12 +284,12 @@ describe('leader lag tracking', () => {
 
 describe('needsTimer (whether a replica needs its periodic timer)', () => {
   /** A write that the follower has stored but the leader has not. */
-  function write(state: PartitionState, acks: 'leader' | 'all'): void {
+  function write(state: ReplicaState, acks: 'leader' | 'all'): void {
     produce(state, { acks });
     report(state, 2, 1);
   }
 
-  it.each<[string, (state: PartitionState) => unknown]>([
+  it.each<[string, (state: ReplicaState) => unknown]>([
     ['a pending acks=leader write', (state) => write(state, 'leader')],
     ['a pending acks=all write', (state) => write(state, 'all')],
     [

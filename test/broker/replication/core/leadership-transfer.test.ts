@@ -4,7 +4,7 @@ import {
   slowSuccessorMs,
 } from '../../../../broker/replication/core/leadership-transfer.ts';
 import type { PartitionSettings } from '../../../../broker/replication/core/metadata.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../../broker/replication/core/state.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import {
   brokerEpoch,
@@ -105,7 +105,7 @@ describe('planned leadership transfer', () => {
 
 describe('a leader that its followers cannot reach', () => {
   /** All replicas have the first record. The second is waiting for acks=all. */
-  function waiting(settings: Partial<PartitionSettings> = {}): PartitionState {
+  function waiting(settings: Partial<PartitionSettings> = {}): ReplicaState {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) }, settings);
     produce(state);
     produce(state);
@@ -117,7 +117,7 @@ describe('a leader that its followers cannot reach', () => {
   /**
    * Disconnects both followers for the lag time and returns the node that is offered leadership.
    */
-  function disconnectFollowers(state: PartitionState): number | undefined {
+  function disconnectFollowers(state: ReplicaState): number | undefined {
     for (const follower of [2, 3]) close(state, follower);
     const [shrink] = effectsOfKind(fireTimer(state, 5_001), 'propose');
     expect(shrink?.proposal.isr).toMatchObject([{ nodeId: 1 }]);
@@ -125,7 +125,7 @@ describe('a leader that its followers cannot reach', () => {
   }
 
   /** The stored ends in the leader's first and repeated election reports. */
-  function reportedEnds(state: PartitionState): number[] {
+  function reportedEnds(state: ReplicaState): number[] {
     const election = { leaderEpoch: leaderEpoch(2) };
     const effects = [
       ...applyInput(state, committed(3, { ...election, leader: undefined, isr: [] })),
@@ -195,7 +195,7 @@ describe('a leader that its followers cannot reach', () => {
 
   const oneFenced = metadata().replicas.map((item) => ({ ...item, isEligible: item.nodeId !== 3 }));
 
-  it.each<[string, (state: PartitionState) => unknown]>([
+  it.each<[string, (state: ReplicaState) => unknown]>([
     ['one follower is only slow', (state) => open(state, 3, 2)],
     ['one follower is fenced', (state) => applyInput(state, committed(2, { replicas: oneFenced }))],
     ['the lease is lost too', (state) => applyInput(state, { kind: 'lease', isHeld: false })],
@@ -207,7 +207,7 @@ describe('a leader that its followers cannot reach', () => {
 
   /** Closes a follower's stream and immediately reopens it with `has` records. */
   function reconnect(
-    state: PartitionState,
+    state: ReplicaState,
     node: number,
     stream: number,
     { has = 1, hasLeft = false } = {},
@@ -247,7 +247,7 @@ describe('a leader that its followers cannot reach', () => {
     },
   );
 
-  it.each<[string, (state: PartitionState) => unknown]>([
+  it.each<[string, (state: ReplicaState) => unknown]>([
     ['has received a batch since', (state) => report(state, 3, 2, 2)],
     ['closed its next stream deliberately', (state) => reconnect(state, 3, 3, { hasLeft: true })],
     ['has lost its records', (state) => reconnect(state, 3, 3, { has: 0 })],

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Effect } from '../../../../broker/replication/core/effects.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../../broker/replication/core/state.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import {
   applyInput,
@@ -24,7 +24,7 @@ const receipts = (effects: Effect[]) =>
 /** The verdict for a retry of the first record. */
 const verdict = { kind: 'duplicate', baseOffset: offset(0), endOffset: offset(1) } as const;
 
-function written(state: PartitionState): PartitionState {
+function written(state: ReplicaState): ReplicaState {
   produce(state, { acks: 'none' });
   stored(state, 1);
   return state;

@@ -3,7 +3,7 @@ import type {
   FollowerOpened,
   FollowerReported,
 } from '../../../../broker/replication/core/inputs.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../../broker/replication/core/state.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import {
   brokerEpoch,
@@ -38,7 +38,7 @@ describe('leader handling follower streams', () => {
   };
 
   /** Leads epoch 3 with records 4 to 7 of epoch 2. Earlier records are deleted. */
-  function leading(): PartitionState {
+  function leading(): ReplicaState {
     const history = [{ epoch: leaderEpoch(2), startOffset: offset(4) }];
     const state = replica(8, { logStartOffset: offset(4), epochs: history });
     applyInput(state, committed(1, { leaderEpoch: leaderEpoch(3), isr: nodes(1, 2) }));
@@ -46,7 +46,7 @@ describe('leader handling follower streams', () => {
     return state;
   }
 
-  function responseTo(state: PartitionState, overrides: Partial<FollowerOpened> = {}) {
+  function responseTo(state: ReplicaState, overrides: Partial<FollowerOpened> = {}) {
     const tail = { lastEpoch: leaderEpoch(2), logEndOffset: offset(6) };
     return effectsOfKind(
       applyInput(state, {
@@ -74,7 +74,7 @@ describe('leader handling follower streams', () => {
   });
 
   it('returns an error code that shows whose epoch is stale when this broker is not the leader', () => {
-    const openIn = (state: PartitionState, epoch: number) =>
+    const openIn = (state: ReplicaState, epoch: number) =>
       responseTo(state, { leaderEpoch: leaderEpoch(epoch) });
     expect(openIn(follower(3), 2)).toMatchObject({ code: 'FENCED_LEADER_EPOCH' });
     expect(openIn(follower(3), 3)).toMatchObject({ code: 'NOT_LEADER' });

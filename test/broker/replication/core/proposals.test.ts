@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Effect } from '../../../../broker/replication/core/effects.ts';
 import { proposalReason } from '../../../../broker/replication/core/proposals.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../../broker/replication/core/state.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { brokerEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
@@ -27,7 +27,7 @@ const rejected = (change: number) =>
   ({ kind: 'rejected', partitionEpoch: partitionEpoch(change) }) as const;
 
 /** Node 3 is proposed to join. */
-function expanding(): PartitionState {
+function expanding(): ReplicaState {
   const state = leader({ isr: nodes(1, 2) });
   report(state, 2, 0);
   report(state, 3, 0);
@@ -35,7 +35,7 @@ function expanding(): PartitionState {
 }
 
 /** Node 2 has both records. Node 3 has lacked one for exactly the lag limit. */
-function lagging(): PartitionState {
+function lagging(): ReplicaState {
   const state = leader();
   produce(state, { acks: 'none' });
   report(state, 3, 1);

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import type { Input } from '../../../../broker/replication/core/inputs.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../../broker/replication/core/state.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import {
   brokerEpoch,
@@ -29,7 +29,7 @@ import {
 } from './builders.ts';
 
 /** Extends a state factory with further steps. */
-const after = (make: () => PartitionState, more: (state: PartitionState) => unknown) => () => {
+const after = (make: () => ReplicaState, more: (state: ReplicaState) => unknown) => () => {
   const state = make();
   more(state);
   return state;
@@ -48,7 +48,7 @@ const proposing = after(
 );
 const deposed = after(proposing, (state) => applyInput(state, election));
 
-type StateFactory = () => PartitionState;
+type StateFactory = () => ReplicaState;
 
 function hasEffect(make: StateFactory, input: Input): boolean {
   const state = make();

@@ -2,7 +2,7 @@
  * Copies and compares test worlds. Committed metadata and records are immutable, so they are
  * shared.
  */
-import type { PartitionState, Role } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState, Role } from '../../../../broker/replication/core/state.ts';
 import { endpointsOf } from '../scenarios/network.ts';
 import type { TestBroker, World } from '../scenarios/world-state.ts';
 
@@ -87,7 +87,7 @@ function copyBroker(broker: TestBroker): TestBroker {
   };
 }
 
-function copyCore(core: PartitionState): PartitionState {
+function copyCore(core: ReplicaState): ReplicaState {
   return {
     ...core,
     log: { ...core.log, epochs: [...core.log.epochs] },

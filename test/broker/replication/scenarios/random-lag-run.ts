@@ -5,7 +5,7 @@
  */
 import type { Effect } from '../../../../broker/replication/core/effects.ts';
 import type { Input } from '../../../../broker/replication/core/inputs.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../../broker/replication/core/state.ts';
 import { createPartition, step } from '../../../../broker/replication/core/state-machine.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import {
@@ -40,7 +40,7 @@ export function runRandomLagTest(seed: number, options: { steps: number }) {
 }
 
 class LagSimulation {
-  readonly #core: PartitionState;
+  readonly #core: ReplicaState;
   readonly #followers: Follower[] = [2, 3].map((node) => ({
     node,
     stream: 0,

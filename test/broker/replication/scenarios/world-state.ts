@@ -1,6 +1,6 @@
 import type { Effect } from '../../../../broker/replication/core/effects.ts';
 import type { ProposalOutcome } from '../../../../broker/replication/core/inputs.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../../broker/replication/core/state.ts';
 import type { Acks } from '../../../../proto/model/acks.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
 import type { LeaderEpoch } from '../../../../proto/model/offset.ts';
@@ -40,7 +40,7 @@ export interface TestRecord {
 export interface TestBroker {
   readonly node: NodeId;
   isUp: boolean;
-  core: PartitionState;
+  core: ReplicaState;
   records: TestRecord[];
   /** Records below this offset survive a crash. */
   storedEnd: number;

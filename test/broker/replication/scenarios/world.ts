@@ -5,7 +5,7 @@
 
 import type { Effect } from '../../../../broker/replication/core/effects.ts';
 import type { Input } from '../../../../broker/replication/core/inputs.ts';
-import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import type { ReplicaState } from '../../../../broker/replication/core/state.ts';
 import { createPartition, step } from '../../../../broker/replication/core/state-machine.ts';
 import type { EpochStart } from '../../../../broker/storage/core/epoch-history.ts';
 import type { SequenceVerdict } from '../../../../broker/storage/core/producer-state.ts';
@@ -211,12 +211,13 @@ function run(world: World, broker: TestBroker, effect: Effect, payload?: TestRec
     case 'transfer-ready':
       world.messages.push({ from: node, incarnation: broker.core.brokerEpoch, effect });
       return;
+    case 'begin-epoch':
+      return onBecameLeader(world, broker);
     case 'watermark':
       return onWatermark(world, broker);
     case 'event':
       onTruncation(world, node, effect);
       world.trace?.push(`${node}: ${JSON.stringify(effect.event)}`);
-      if (effect.event.event === 'became-leader') onBecameLeader(world, broker);
       return;
     case 'close-follower':
     case 'close-stream':
@@ -263,7 +264,7 @@ function sendRequest(
 function recoverCore(
   controller: Controller,
   disk: Pick<TestBroker, 'node' | 'records' | 'verifiedEpoch' | 'hasLostStorage'>,
-): PartitionState {
+): ReplicaState {
   const metadata = currentMetadata(controller);
   const history: EpochStart[] = [];
   for (const [index, { epoch }] of disk.records.entries()) {

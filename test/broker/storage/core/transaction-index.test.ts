@@ -25,7 +25,7 @@ function batchesOf(steps: string): Buffer[] {
 }
 
 function replay(batches: readonly Buffer[], state = new ProducerState(settings)): ProducerState {
-  for (const batch of batches) state.applyStored(batch, firstHeader(batch), 0);
+  for (const batch of batches) state.applyBatch(batch, firstHeader(batch), 0);
   return state;
 }
 
@@ -109,7 +109,7 @@ describe('ProducerState with transactions', () => {
       new TransactionScript().batch('1:k=b', 1),
       attributeBits.transactional | attributeBits.control,
     );
-    expect(state.applyStored(forged, firstHeader(forged), 0)).toBe(false);
+    expect(state.applyBatch(forged, firstHeader(forged), 0)).toBe(false);
     expect(state.transactions?.open.size).toBe(1);
   });
 

@@ -50,9 +50,9 @@ describe('replicas that must report their logs before a leader is elected', () =
   test('keeps waiting after a report from a replica with possible data loss or one outside the ISR and ELR', () => {
     const isr = nodes(1, 2);
     const outside = evaluateElection(election({ isr, reports: [report(3, 9, 9)] }), 0);
-    expect(outside).toMatchObject({ kind: 'waiting', lacksEligible: true, waitingFor: [1, 2] });
+    expect(outside).toMatchObject({ kind: 'waiting', lacksAcksAll: true, waitingFor: [1, 2] });
     const suspect = evaluateElection(election({ isr, reports: [report(1, 9, 9, true)] }), 0);
-    expect(suspect).toMatchObject({ kind: 'waiting', lacksEligible: true });
+    expect(suspect).toMatchObject({ kind: 'waiting', lacksAcksAll: true });
   });
 
   test('elects an ELR member and moves it to the ISR', () => {
