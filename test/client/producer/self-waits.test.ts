@@ -80,6 +80,6 @@ it("a handler that awaits its consumer's close ends with a warning that names th
   const consumer = hw.consumer({ group: 'g', topics: ['orders'], from: 'earliest' });
   await cluster.run(consumer.run(() => consumer.close()));
   expect(cluster.warnings).toEqual([
-    expect.stringMatching(/^HIGHWATER_CLOSE_TIMED_OUT: .*call it there without await/),
+    expect.stringMatching(/^HIGHWATER_CLOSE_TIMED_OUT: .*call close\(\) without await/),
   ]);
 });
