@@ -158,6 +158,7 @@ interface AdminChanges {
     partition: PartitionNumber;
     replicas: readonly NodeId[];
     expectedReplicas: readonly NodeId[];
+    force?: boolean | undefined;
   }>;
   changeVoter: Change<{
     nodeId: NodeId;

@@ -98,6 +98,14 @@ export class ControllerChannel {
     });
   }
 
+  /** Tells the controller that a leader's log is intact. The caller repeats it until it takes effect. */
+  reportVerified(replica: Replica, leaderEpoch: LeaderEpoch): void {
+    this.#proposals.add({
+      replica,
+      wire: { ...baseProposal(replica, leaderEpoch), isVerified: true },
+    });
+  }
+
   sendElectionReport(replica: Replica, report: SendElectionReport): void {
     const { leaderEpoch } = report;
     const { topicId, partition, log } = replica;

@@ -7,11 +7,12 @@
  */
 
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
+import type { Offset } from '../../proto/model/offset.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
-import { type FoundDamage, mayScrub } from '../storage/cleaner/log-scrubber.ts';
+import { type FoundDamage, mayScrub, type ScrubScope } from '../storage/cleaner/log-scrubber.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { CompactionQueue } from './compaction-queue.ts';
 import type { PartitionDriver } from './partition-driver.ts';
@@ -49,6 +50,8 @@ const scrubPauseMs = 60_000;
  * The throttle charge for opening a log. Thousands of small logs would otherwise be unthrottled.
  */
 const scrubBytesPerLog = 512 * 1024;
+/** A crash repeats this much of a scrub, and the segment that it was reading. */
+const scrubSaveMs = 60_000;
 const diskCheckMs = 1_000;
 /** How often failed replicas and files with read errors are checked. */
 const healthCheckMs = 5_000;
@@ -117,15 +120,20 @@ export class LogMaintenance {
     this.#every(deletionCheckMs, () => this.#reopenForDeletions());
     this.#every(healthCheckMs, () => this.#runTask(this.#urgentScrub, this.#unhealthyReplicas()));
     const throttle = this.#scrubThrottle;
-    if (throttle === undefined) return;
-    const scrub: Task = {
-      isDue: (driver) => !driver.isStopped && mayScrub(driver.log),
-      run: async (driver) => {
-        await this.#scrub(driver, throttle);
-        await throttle.take(scrubBytesPerLog);
-      },
+    if (throttle !== undefined)
+      this.#every(Math.min(scrubPauseMs, 10 * compactionCheckMs), () => this.#scrubAll(throttle));
+  }
+
+  /** Checks the log for corruption, and starts to repair it. Resolves to true if it found any. */
+  async scrub(driver: PartitionDriver, throttle: TokenBucket, scope: ScrubScope): Promise<boolean> {
+    const onDamage = (damage: FoundDamage): void => {
+      const isKnown = driver.log.integrity.damagedRanges.some(({ from }) => from === damage.at);
+      if (!isKnown) this.counts.damagesFound++;
+      this.#options.onDamage(driver, damage, isKnown);
     };
-    this.#every(Math.min(scrubPauseMs, 10 * compactionCheckMs), () => this.#runTask(scrub));
+    const report = await this.#options.logs.scrub(driver, throttle, { ...scope, onDamage });
+    this.counts.scrubbedBytes += report?.bytes ?? 0;
+    return report?.damage !== undefined;
   }
 
   /** The replicas that refuse to remove committed records (rule never-truncate-committed). */
@@ -290,23 +298,42 @@ export class LogMaintenance {
     const path = corruptFiles.take();
     if (path === undefined) return;
     try {
-      if (!(await this.#scrub(driver, this.#unthrottled, path))) corruptFiles.forget(path);
+      if (!(await this.scrub(driver, this.#unthrottled, { path }))) corruptFiles.forget(path);
     } catch (caught) {
       corruptFiles.requeue(path);
       throw caught;
     }
   }
 
-  /** Scrubs the log, or only `path`. Resolves to true if it found corruption. */
-  async #scrub(driver: PartitionDriver, throttle: TokenBucket, path?: string): Promise<boolean> {
-    const { logs } = this.#options;
-    const report = await logs.scrub(driver, throttle, path, (damage) => {
-      const isKnown = driver.log.integrity.damagedRanges.some(({ from }) => from === damage.at);
-      if (!isKnown) this.counts.damagesFound++;
-      this.#options.onDamage(driver, damage, isKnown);
-    });
-    this.counts.scrubbedBytes += report?.bytes ?? 0;
-    return report?.damage !== undefined;
+  /**
+   * Runs one pass over all logs, or the rest of the pass that a restart interrupted. A pass can take
+   * days, so a node that began again at every start might never reach its last logs.
+   */
+  async #scrubAll(throttle: TokenBucket): Promise<void> {
+    const { logs, clock, hosted } = this.#options;
+    const { key, offset: from } = logs.scrubPosition ?? {};
+    const resumed = key && hosted.find(key.topicId, key.partition);
+    // Every start opens the replicas in the same order.
+    const drivers = [...hosted.replicas()];
+    let saveAtMs = clock.now() + scrubSaveMs;
+    const run = async (driver: PartitionDriver): Promise<void> => {
+      const onChecked = (offset: Offset): void => {
+        logs.scrubPosition = { key: driver.log.key, offset };
+        if (clock.now() < saveAtMs) return;
+        saveAtMs = clock.now() + scrubSaveMs;
+        logs.saveScrubPosition().catch(() => undefined); // It reports a failure itself.
+      };
+      await this.scrub(driver, throttle, {
+        from: driver === resumed ? from : undefined,
+        onChecked,
+      });
+      await throttle.take(scrubBytesPerLog);
+    };
+    await this.#runTask(
+      { isDue: (driver) => !driver.isStopped && mayScrub(driver.log), run },
+      drivers.slice(resumed === undefined ? 0 : drivers.indexOf(resumed)),
+    );
+    if (!this.#isStopped) logs.scrubPosition = undefined;
   }
 }
 

@@ -38,6 +38,7 @@ import { LogProvisioner, maxLogsPerCommit, type Removal } from './log-provisione
 import { PartitionDriver, type ReplicaHost } from './partition-driver.ts';
 import { brokersDiffer, partitionMetadata, topicLogConfig } from './partition-metadata.ts';
 import { BatchRepairs, type BatchRepairsOptions } from './repair/batch-repairs.ts';
+import { LogVerifier } from './repair/log-verifier.ts';
 import { isOutdated } from './repair/repair-attempt.ts';
 import { RepairTracker, type RepairVerdict, ReplicaRepair } from './replica-repair.ts';
 
@@ -70,6 +71,7 @@ export class ReplicaManager {
   readonly batchRepairs: BatchRepairs;
   readonly #repair: ReplicaRepair;
   readonly #repairTracker: RepairTracker;
+  readonly #verifier: LogVerifier;
   readonly #former: FormerReplicas;
   readonly #provisioner: LogProvisioner;
   readonly #refresher: LeaderRefresher;
@@ -114,6 +116,7 @@ export class ReplicaManager {
       onDamage: (...found) => this.#enqueue(() => this.#onCorruption(...found)),
       onRecoverable: (driver) => this.#enqueue(() => this.#reopen(driver)),
     });
+    this.#verifier = new LogVerifier(options.node, options.logger, this);
   }
 
   find(topicId: TopicId, partition: PartitionNumber): PartitionDriver | undefined {
@@ -141,7 +144,8 @@ export class ReplicaManager {
     const opened = this.#provisioner
       .quarantineUnassigned(kept, () => this.#image === undefined)
       .then(() => this.logs.replaceLost(assigned))
-      .then(() => this.#open(assigned));
+      .then(() => this.#open(assigned))
+      .then(() => this.#image && this.batchRepairs.resume());
     // Shutdown must wait for this like any other task before it closes the logs.
     this.#work = opened.catch(() => undefined);
     await opened;
@@ -194,7 +198,10 @@ export class ReplicaManager {
     // Prevents queued tasks from opening replicas that would never be stopped.
     this.#image = undefined;
     for (const topicId of this.#backlog.keys()) this.#finishBacklog(topicId);
-    for (const driver of this.#drivers.values()) driver.step({ kind: 'stop' });
+    for (const driver of this.#drivers.values()) {
+      driver.step({ kind: 'stop' });
+      this.#verifier.cancel(driver);
+    }
   }
 
   /** Returns the replicas that are no longer assigned here. */
@@ -240,6 +247,7 @@ export class ReplicaManager {
     if (this.#image === undefined) return;
     driver.step({ kind: 'metadata', metadata: partitionMetadata(this.#image, topic, partition) });
     driver.applyAssignment(partition);
+    this.#verifier.update(driver, partition);
     const usesTier = topic.settings.isTiered || driver.reader.remote !== undefined;
     if (usesTier && this.#drivers.get(logName(driver)) === driver)
       this.#options.tiers?.update(driver, topic);
@@ -258,6 +266,7 @@ export class ReplicaManager {
 
   #close(driver: PartitionDriver, kind: 'log-failed' | 'stop' = 'log-failed'): void {
     driver.step({ kind });
+    this.#verifier.cancel(driver);
     this.#options.tiers?.remove(driver);
     this.#former.add(driver);
     this.#drivers.delete(logName(driver));
@@ -275,7 +284,7 @@ export class ReplicaManager {
     if (this.#assignment(driver) === undefined || this.find(topicId, partition) !== driver) return;
     // Go by the file's name. Misplaced batches can lead a scan to offsets of another segment.
     const base = parseSegmentFileName(damage.path.slice(log.files.folder.length + 1)) ?? damage.at;
-    this.batchRepairs.request(log, offset(Math.min(base, damage.at)), offset(base + 1));
+    this.batchRepairs.onFound(log, damage.at, offset(base));
   }
 
   /** Closes a follower until its records have been replaced with the leader's. */

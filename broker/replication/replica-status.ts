@@ -46,7 +46,14 @@ export type Assignment = Pick<
   'successor' | 'replicas' | 'isr' | 'adding' | 'removing'
 >;
 
+/** How far a leader has got with verifying its log for a reassignment. */
+export interface LogVerification {
+  checkedBytes: number;
+  isDamaged: boolean;
+}
+
 export class ReplicaStatus {
+  verification: LogVerification | undefined;
   readonly #state: ReplicaState;
   readonly #clock: Pick<Clock, 'now'>;
   #roleSinceMs = 0;

@@ -105,6 +105,11 @@ export class ReplicationStreams {
     return this.#lostAtMs;
   }
 
+  /** The rate at which this broker reads its logs for reassignments. */
+  get reassignmentBytesPerSecond(): number {
+    return this.#throttle.tokensPerSecond;
+  }
+
   /** Applies the rate limits that operators have set for broker `self` and its followers. */
   updateThrottle(image: MetadataImage, self: NodeId): void {
     this.#throttle.setRate(

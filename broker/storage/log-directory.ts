@@ -15,7 +15,8 @@ import {
   type CompactionRequest,
   LogCompactor,
 } from './cleaner/log-compactor.ts';
-import { type FoundDamage, LogScrubber, type ScrubReport } from './cleaner/log-scrubber.ts';
+import { LogScrubber, type ScrubReport, type ScrubScope } from './cleaner/log-scrubber.ts';
+import type { OffsetSpan } from './core/damaged-ranges.ts';
 import { mayExpire } from './core/log-policies.ts';
 import type { CleanShutdown } from './data-directory.ts';
 import type { DiskSpace } from './disk-space.ts';
@@ -28,13 +29,15 @@ import type { LogLimits } from './log-config.ts';
 import { type LogContext, logFolderPath, type StorageOptions } from './log-context.ts';
 import { logName } from './log-key.ts';
 import { type LogMetadata, mayLackRecords, newLogMetadata } from './log-metadata.ts';
-import { LogChanges } from './log-store.ts';
+import { LogChanges, type ScrubPosition } from './log-store.ts';
 import type { RecoveryReport } from './recovery/log-recovery.ts';
 import { type StartedStorage, startStorage } from './recovery/startup.ts';
 
 export class LogDirectory {
   /** One report per log that was recovered at startup. */
   readonly recovered: readonly RecoveryReport[];
+  /** Where an interrupted scrub of all logs continues. */
+  scrubPosition: ScrubPosition | undefined;
   readonly #options: StorageOptions;
   readonly #context: LogContext;
   readonly #logs = new Map<string, PartitionLog>();
@@ -58,6 +61,7 @@ export class LogDirectory {
     this.#compactor = new LogCompactor(context);
     this.#scrubber = new LogScrubber(context);
     this.recovered = recovered;
+    this.scrubPosition = context.store.scrubPosition();
     this.#quarantined = quarantined;
   }
 
@@ -108,11 +112,9 @@ export class LogDirectory {
     return this.#context.store.storageStamp();
   }
 
-  /** Durably saves a new stamp. A failure is fatal (rule failed-flush-is-fatal). */
-  async renewStorageStamp(stamp: Buffer): Promise<void> {
-    const committed = this.#context.store.commit(new LogChanges().storageStamp(stamp));
-    committed.catch((error: unknown) => this.#context.onFatal(error));
-    await committed;
+  /** Durably saves a new stamp. */
+  renewStorageStamp(stamp: Buffer): Promise<void> {
+    return this.#commit(new LogChanges().storageStamp(stamp));
   }
 
   /** Resolves once every log that is now queued for loading has started to load. */
@@ -225,18 +227,31 @@ export class LogDirectory {
     return mayExpire(log?.metadata.config ?? this.#options.configOf(key), hint, expiryTime());
   }
 
-  /** Checks a log, or only its segment at `path`, for corruption. Undefined if there is no log. */
+  /** Checks a log for corruption. Undefined if there is no log. */
   async scrub(
     key: TopicIdPartition,
     throttle: TokenBucket,
-    path?: string,
-    onDamage?: (damage: FoundDamage) => void,
+    scope: ScrubScope = {},
   ): Promise<ScrubReport | undefined> {
     const log = this.#find(key);
     if (log === undefined) return undefined;
-    return this.#runInBackground(throttle, () =>
-      this.#scrubber.scrub(log, throttle, path, onDamage),
-    );
+    return this.#runInBackground(throttle, () => this.#scrubber.scrub(log, throttle, scope));
+  }
+
+  /** Durably saves `scrubPosition`. A clean shutdown does so too. */
+  saveScrubPosition(): Promise<void> {
+    return this.#commit(new LogChanges().scrubPosition(this.scrubPosition));
+  }
+
+  /** The offsets that were known to be damaged when each log's were last saved. */
+  damagedSpans(): { key: TopicIdPartition; spans: OffsetSpan[] }[] {
+    return this.#context.store.damagedSpans();
+  }
+
+  async saveDamagedSpans(log: PartitionLog, spans: readonly OffsetSpan[]): Promise<void> {
+    // The key of a log that was removed may be reused.
+    if (this.#find(log.key) === log)
+      await this.#commit(new LogChanges().damagedSpans(log.key, spans));
   }
 
   /** Runs a task on the files of a damaged log. Resolves to undefined if the log is closed. */
@@ -298,9 +313,16 @@ export class LogDirectory {
     if (this.#context.fatalError() !== undefined) return;
     // Skip a sequence, so that no earlier copy of the store matches the marker.
     const floor = journal.nextSequence + 1;
-    await store.commit(new LogChanges().journalFloor(floor));
+    await store.commit(new LogChanges().journalFloor(floor).scrubPosition(this.scrubPosition));
     watchdog.close();
     await this.#options.directory.markCleanShutdown(shutdown, floor);
+  }
+
+  /** A failure is fatal (rule failed-flush-is-fatal). */
+  async #commit(changes: LogChanges): Promise<void> {
+    const committed = this.#context.store.commit(changes);
+    committed.catch((error: unknown) => this.#context.onFatal(error));
+    await committed;
   }
 
   #find(key: TopicIdPartition): PartitionLog | undefined {

@@ -8,6 +8,7 @@ import { invariant } from '../../proto/model/invariant.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { readInt64, writeInt64 } from '../../proto/records/int64.ts';
+import type { OffsetSpan } from './core/damaged-ranges.ts';
 import type { EpochHistory, EpochStart } from './core/epoch-history.ts';
 import { isWellFormed, readTrustedInt64 } from './core/packed-producers.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
@@ -349,6 +350,19 @@ export function decodeAbortedTransaction(bytes: Buffer): AbortedTransaction | un
     return undefined;
   const next = numberReader(bytes.subarray(1));
   return { producerId: next(), firstOffset: next(), markerOffset: next(), laterStart: next() };
+}
+
+/** The first and the end offset of each span, as 8 bytes each. */
+export function encodeSpans(spans: readonly OffsetSpan[]): Buffer {
+  return encodeNumbers(spans.flatMap(({ from, to }) => [from, to]));
+}
+
+export function decodeSpans(bytes: Buffer): OffsetSpan[] {
+  const at = (position: number): Offset => offset(Math.max(0, readInt64(bytes, position) ?? 0));
+  return Array.from({ length: bytes.length >> 4 }, (_, i) => ({
+    from: at(16 * i),
+    to: at(16 * i + 8),
+  }));
 }
 
 function encodeNumbers(numbers: readonly number[]): Buffer {

@@ -19,6 +19,7 @@ import type {
   KeyValueEntry,
   KeyValueStore,
 } from '../../proto/runtime/key-value.ts';
+import type { OffsetSpan } from './core/damaged-ranges.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
 import type { AbortedTransaction } from './core/transaction-index.ts';
 import type { IoWatchdog } from './flush/io-watchdog.ts';
@@ -29,10 +30,12 @@ import {
   decodeCleanerCheckpoint,
   decodeLogMetadata,
   decodeProducers,
+  decodeSpans,
   encodeAbortedTransaction,
   encodeCleanerCheckpoint,
   encodeLogMetadata,
   encodeProducers,
+  encodeSpans,
   type LogMetadata,
 } from './log-metadata.ts';
 import type { SegmentFile } from './segment/segment-files.ts';
@@ -61,7 +64,18 @@ const [
 /** Segment sizes are saved twice, because they cannot be rebuilt from files that may be old copies. */
 const sizeTables = [cleanerTable, sizeTable];
 const empty = Buffer.alloc(0);
-type NodeValueName = 'stamp' | 'journal-floor' | 'journal-files' | 'inventory';
+type NodeValueName = 'stamp' | 'journal-floor' | 'journal-files' | 'inventory' | 'scrub';
+/** These rows are in the table of the node, where version 0.2.0 leaves them alone. */
+const damagePrefix = Buffer.from('damage/');
+
+/** Replaces a journal floor that was lost. The next start works it out from the journal's files. */
+export const unknownJournalFloor = 0;
+
+/** The scrub has checked this log below `offset`, and the logs that it visits earlier. */
+export interface ScrubPosition {
+  readonly key: TopicIdPartition;
+  readonly offset: Offset;
+}
 
 /** Builds a set of changes that `LogStore.commit` applies atomically. */
 export class LogChanges {
@@ -163,6 +177,13 @@ export class LogChanges {
     return this;
   }
 
+  /** Saves the offsets that are known to be damaged. */
+  damagedSpans(key: TopicIdPartition, spans: readonly OffsetSpan[]): this {
+    const value = spans.length === 0 ? undefined : encodeSpans(spans);
+    this.list.push({ table: nodeTable, key: damageKey(key), value });
+    return this;
+  }
+
   /** Deletes everything that is saved about the log. */
   remove(key: TopicIdPartition): this {
     this.inventoryChange -= crc32c(encodeLogKey(key));
@@ -171,7 +192,7 @@ export class LogChanges {
 
   /** Deletes the rows that a log has left behind when its metadata was lost. */
   clear(key: TopicIdPartition): this {
-    this.cleanerCheckpoint(key, undefined).segmentSizes(key, { from: 0 });
+    this.cleanerCheckpoint(key, undefined).segmentSizes(key, { from: 0 }).damagedSpans(key, []);
     this.list.push({ table: metadataTable, key: encodeLogKey(key), value: undefined });
     this.markIdle(key);
     this.list.push({
@@ -210,7 +231,11 @@ export class LogChanges {
     return this.#nodeValue('inventory', encodeNumber(sum));
   }
 
-  #nodeValue(name: NodeValueName, value: Buffer): this {
+  scrubPosition(position: ScrubPosition | undefined): this {
+    return this.#nodeValue('scrub', position && encodeLogKeyAt(position.key, position.offset));
+  }
+
+  #nodeValue(name: NodeValueName, value: Buffer | undefined): this {
     this.list.push({ table: nodeTable, key: Buffer.from(name), value });
     return this;
   }
@@ -373,8 +398,32 @@ export class LogStore {
     return savedJournalFloor(this.#store) ?? 1;
   }
 
+  /** The highest journal fence of any log. */
+  highestFence(): number {
+    const fenceOf = ({ value }: KeyValueEntry) => decodeLogMetadata(value)?.journalFence ?? 0;
+    return this.#logRows(metadataTable).reduce((max, row) => Math.max(max, fenceOf(row)), 0);
+  }
+
   journalFileCount(): number {
     return decodeNumber(this.#nodeValue('journal-files')) ?? 0;
+  }
+
+  damagedSpans(): { key: TopicIdPartition; spans: OffsetSpan[] }[] {
+    const to = Buffer.concat([damagePrefix, Buffer.alloc(logKeyBytes, 0xff)]);
+    return [...this.#store.range(nodeTable, { from: damagePrefix, to })]
+      .filter(({ key }) => key.length === to.length)
+      .map(({ key, value }) => ({
+        key: decodeLogKey(key.subarray(damagePrefix.length)),
+        spans: decodeSpans(value),
+      }));
+  }
+
+  scrubPosition(): ScrubPosition | undefined {
+    const value = this.#nodeValue('scrub');
+    const at = decodeNumber(value?.subarray(logKeyBytes));
+    return value && at !== undefined && at >= 0
+      ? { key: decodeLogKey(value), offset: offset(at) }
+      : undefined;
   }
 
   /** Skips rows whose key is too damaged to name a log. */
@@ -394,6 +443,10 @@ export function savedStorageStamp(store: KeyValueStore): Buffer | undefined {
 /** Rises at every start and every clean shutdown. Undefined for a new store. */
 export function savedJournalFloor(store: KeyValueStore): number | undefined {
   return decodeNumber(store.get(nodeTable, Buffer.from('journal-floor')));
+}
+
+function damageKey(key: TopicIdPartition): Buffer {
+  return Buffer.concat([damagePrefix, encodeLogKey(key)]);
 }
 
 function encodeNumber(value: number): Buffer {

@@ -2,6 +2,7 @@
  * Explains why a reassignment, drain or removal is blocked, by applying the controller's rules to
  * the client's metadata.
  */
+import type { LogDescription } from '../../proto/generated/highwater/v1/admin.ts';
 import type { Partition } from '../../proto/generated/highwater/v1/metadata.ts';
 import {
   isReassigning,
@@ -44,6 +45,13 @@ export interface BlockedLeadership {
   readonly replicas: readonly number[];
   /** The in-sync replicas. */
   readonly isr: readonly number[];
+}
+
+/** What may block a reassignment, but is known only to the brokers. */
+export interface Obstacles {
+  readonly fullNodes: readonly NodeId[];
+  /** The logs that leaders are verifying. */
+  readonly verifying: ReadonlyMap<Partition, LogDescription>;
 }
 
 /** Returns the fenced nodes that block the partition's reassignment. */
@@ -96,12 +104,13 @@ export function describeBlocker(
   { brokers }: ClusterView,
   topic: TopicView,
   partition: Partition,
-  fullNodes: readonly NodeId[],
+  { fullNodes, verifying }: Obstacles,
 ): string | undefined {
   const { leader, adding, removing } = partition;
   if (leader === undefined)
     return `has no leader; run "highwater cluster elect ${topic.name}/${partition.partition} --dry-run" to inspect its replicas`;
   if (!isReassigning(partition)) return undefined;
+  if (verifying.get(partition)?.verification?.isDamaged) return describeDamage(topic, partition);
   const outOfSpace = fullDiskBlockers(topic, partition, fullNodes);
   if (outOfSpace.length > 0) return `is waiting for disk space on ${nodeList(outOfSpace)}`;
   if (adding.length > 0 || !removing.includes(leader)) return undefined;
@@ -115,18 +124,23 @@ export function describeBlocker(
     : undefined;
 }
 
+function describeDamage({ name }: TopicView, partition: Partition): string {
+  const command = `highwater cluster reassign ${name}/${partition.partition} ${targetReplicas(partition).join(',')} --force`;
+  return `has damaged records on node ${partition.leader} that no other replica has supplied, so no replica is deleted; "highwater cluster health" names them. To delete the other replicas anyway, run "${command}"`;
+}
+
 /** Lists the replicas that cannot leave `node`. Empty if the metadata lacks reassignment state. */
 export function findBlockedReplicas(
   view: ClusterView,
   node: NodeId,
-  fullNodes: readonly NodeId[] = [],
+  obstacles: Obstacles = { fullNodes: [], verifying: new Map() },
 ): BlockedReplica[] {
   return [...view.topicsById.values()].flatMap((topic) =>
     topic.partitions
       .filter(({ replicas }) => replicas.includes(node))
       .flatMap((partition) => {
         const blockers = removalBlockers(view, topic, partition, node);
-        const blockedReason = describeBlocker(view, topic, partition, fullNodes);
+        const blockedReason = describeBlocker(view, topic, partition, obstacles);
         if (blockers === undefined && blockedReason === undefined) return [];
         const { partition: number, replicas } = partition;
         return [

@@ -17,8 +17,8 @@ import {
 import { findBlockedLeaderships, findBlockedReplicas } from './blockers.ts';
 import {
   type DrainProgress,
+  fetchObstacles,
   fetchView,
-  findFullDisks,
   type RemovalProgress,
 } from './reassignments.ts';
 
@@ -148,6 +148,13 @@ export interface ReassignOptions extends RequestOptions {
    * @defaultValue []
    */
   readonly expectedReplicas?: readonly number[];
+  /**
+   * Deletes the removed replicas without first verifying a remaining one, although they may have the
+   * only intact copy of a batch. With the target of a reassignment that damage holds, lets it finish.
+   *
+   * @defaultValue false
+   */
+  readonly force?: boolean;
 }
 
 const electOptionNames: Readonly<Record<keyof ElectOptions, true>> = {
@@ -230,7 +237,7 @@ export class ClusterAdmin {
       blockedReplicas: findBlockedReplicas(
         view,
         nodeId,
-        await findFullDisks(this.#calls, view, options),
+        await fetchObstacles(context, view, options),
       ),
     };
   }
@@ -270,7 +277,7 @@ export class ClusterAdmin {
   ): Promise<void> {
     rejectUnknownOptions(
       options,
-      { expectedReplicas: true, timeoutMs: true, signal: true },
+      { expectedReplicas: true, force: true, timeoutMs: true, signal: true },
       'reassignPartition',
     );
     await this.#calls.change(
@@ -281,6 +288,7 @@ export class ClusterAdmin {
         partition: validatePartition(target.partition),
         replicas: replicas.map(validateNodeId),
         expectedReplicas: (options.expectedReplicas ?? []).map(validateNodeId),
+        force: options.force === true || undefined,
       },
       options,
     );

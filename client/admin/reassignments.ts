@@ -4,7 +4,12 @@
  * metadata.
  */
 
-import { adminService, type TopicLogs } from '../../proto/generated/highwater/v1/admin.ts';
+import {
+  adminService,
+  type LogDescription,
+  type TopicLogs,
+} from '../../proto/generated/highwater/v1/admin.ts';
+import type { Partition } from '../../proto/generated/highwater/v1/metadata.ts';
 import {
   isReassigning,
   mayRemainLeader,
@@ -24,6 +29,7 @@ import {
   findBlockedLeaderships,
   findBlockedReplicas,
   fullDiskBlockers,
+  type Obstacles,
 } from './blockers.ts';
 import type { DescribedCluster } from './core/layout.ts';
 import { planSpread, type SpreadPlan } from './core/spread-plan.ts';
@@ -60,11 +66,17 @@ export interface ReassignmentInfo extends TopicPartition {
   /** Nodes that block the reassignment because their disk is full. */
   readonly fullDiskNodes: readonly number[];
   /**
-   * Describes any blocker other than a fenced node: no leader, a full disk or a drained successor.
+   * Describes any blocker other than a fenced node: no leader, a full disk, a drained successor or
+   * damaged records.
    */
   readonly blockedReason?: string | undefined;
-  /** Whether new replicas are still catching up. Only then can the reassignment be cancelled. */
+  /** Whether new replicas are still catching up. Until they have, it can be cancelled. */
   readonly isAddingReplicas: boolean;
+  /**
+   * Defined until a remaining replica has verified its log: the share that it has read, from 0 to 1.
+   * Until then, no replica is deleted and the reassignment can be cancelled.
+   */
+  readonly verifiedShare?: number | undefined;
 }
 
 /** A replica that is not in its partition's ISR. */
@@ -94,18 +106,41 @@ export async function listReassignments(
   options?: RequestOptions,
 ): Promise<readonly ReassignmentInfo[]> {
   const view = await fetchView(context, options);
-  const fullNodes = await findFullDisks(context.calls, view, options);
+  const obstacles = await fetchObstacles(context, view, options);
   return sortedTopics(view).flatMap((topic) =>
-    topic.partitions.filter(isReassigning).map((partition) => ({
-      topic: topic.name,
-      partition: partition.partition,
-      replicas: targetReplicas(partition),
-      waitingFor: fencedBlockers(view, topic, partition),
-      fullDiskNodes: fullDiskBlockers(topic, partition, fullNodes),
-      blockedReason: describeBlocker(view, topic, partition, fullNodes),
-      isAddingReplicas: partition.adding.length > 0,
-    })),
+    topic.partitions.filter(isReassigning).map((partition) => {
+      const { sizeBytes = 0, verification } = obstacles.verifying.get(partition) ?? {};
+      const share = Math.min(1, (verification?.checkedBytes ?? 0) / Math.max(1, sizeBytes));
+      return {
+        topic: topic.name,
+        partition: partition.partition,
+        replicas: targetReplicas(partition),
+        waitingFor: fencedBlockers(view, topic, partition),
+        fullDiskNodes: fullDiskBlockers(topic, partition, obstacles.fullNodes),
+        blockedReason: describeBlocker(view, topic, partition, obstacles),
+        isAddingReplicas: partition.adding.length > 0,
+        ...(partition.needsVerification && { verifiedShare: share }),
+      };
+    }),
   );
+}
+
+export async function fetchObstacles(
+  context: AdminContext,
+  view: ClusterView,
+  options?: RequestOptions,
+): Promise<Obstacles> {
+  const verifying = new Map<Partition, LogDescription>();
+  for (const { name, topicId, partitions } of view.topicsById.values()) {
+    if (!partitions.some(({ needsVerification }) => needsVerification)) continue;
+    const limits = diskQueryLimits(context.calls, options);
+    const reports = await fetchLogReports(context, { ...limits, topic: name });
+    for (const log of [...(reports.get(topicId)?.values() ?? [])].flatMap(({ logs }) => logs)) {
+      const partition = partitions[log.partition];
+      if (partition !== undefined && log.verification !== undefined) verifying.set(partition, log);
+    }
+  }
+  return { fullNodes: await findFullDisks(context.calls, view, options), verifying };
 }
 
 export async function listLaggingReplicas(
@@ -261,7 +296,7 @@ export async function getDecommissionProgress(
     blockedReplicas: findBlockedReplicas(
       view,
       nodeId,
-      await findFullDisks(context.calls, view, options),
+      await fetchObstacles(context, view, options),
     ),
   };
 }
@@ -270,7 +305,7 @@ export async function getDecommissionProgress(
  * Finds brokers whose full disk blocks a reassignment. The metadata lacks this, so each broker is
  * queried. The result is only diagnostic, so a broker that responds slowly counts as not full.
  */
-export async function findFullDisks(
+async function findFullDisks(
   calls: AdminCalls,
   { topicsById, brokers }: ClusterView,
   options: RequestOptions = {},

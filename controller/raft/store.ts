@@ -193,7 +193,7 @@ interface LoadResult {
 }
 
 const logStart: LogPosition = { index: logIndex(0), term: makeTerm(0) };
-const emptyHardState: HardState = { term: makeTerm(0), vote: undefined, damage: undefined };
+export const emptyHardState: HardState = { term: makeTerm(0), vote: undefined, damage: undefined };
 
 /**
  * Reads the store without changing it, and distinguishes a torn write from damage (rule torn-tail-or-corruption).

@@ -185,6 +185,7 @@ function compact(state: PartitionState): PartitionState {
     formerReplicas: internNodeList(state.formerReplicas),
     isRepair: state.isRepair,
     rackGoal: state.rackGoal,
+    needsVerification: state.needsVerification,
   };
 }
 

@@ -41,6 +41,10 @@ export class TokenBucket {
     return Math.max(0, this.#repaidAtMs - this.#clock.now());
   }
 
+  get tokensPerSecond(): number {
+    return this.#tokensPerSecond;
+  }
+
   get isClosed(): boolean {
     return this.#isClosed;
   }

@@ -99,11 +99,11 @@ export class ReassignmentRunner {
       output.note(`  ${name} to ${replicas.join(',')}${condition}${reason}`);
       for (const node of waitingFor) fenced.add(node);
     }
-    const growing = [...this.#running].flatMap(([name, { isAddingReplicas }]) =>
-      isAddingReplicas ? [name] : [],
+    const cancellable = [...this.#running].flatMap(([name, move]) =>
+      move.isAddingReplicas || move.verifiedShare !== undefined ? [name] : [],
     );
-    const which = growing.length === this.#running.size ? '' : ` of ${growing.join(', ')}`;
-    if (growing.length > 0)
+    const which = cancellable.length === this.#running.size ? '' : ` of ${cancellable.join(', ')}`;
+    if (cancellable.length > 0)
       output.note(
         `To cancel one${which}, run "highwater cluster reassign TOPIC/PARTITION --cancel".`,
       );
@@ -188,7 +188,10 @@ export class ReassignmentRunner {
   }
 
   #statusLine(): string {
-    return `reassigning ${abbreviateList([...this.#running.keys()])}, ${this.#planned.length} queued`;
+    const names = Array.from(this.#running, ([name, { verifiedShare: share }]) =>
+      share === undefined ? name : `${name} (${Math.floor(100 * share)}% verified)`,
+    );
+    return `reassigning ${abbreviateList(names)}, ${this.#planned.length} queued`;
   }
 }
 

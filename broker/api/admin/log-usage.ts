@@ -30,6 +30,7 @@ interface LogUsage {
   readonly sizeBytes: number;
   /** Defined on the leader of a tiered partition, once it has read the manifest. */
   readonly remote: RemoteUsage | undefined;
+  readonly verification: Partition['status']['verification'];
 }
 
 interface RemoteUsage {
@@ -61,6 +62,7 @@ export function usageByTopic(replicas: Iterable<Partition>, traffic: TrafficStat
       highWatermark: replica.isLeader ? replica.reader.latestOffset : undefined,
       sizeBytes: replica.log.files.bytes,
       remote: remoteUsage(replica),
+      verification: replica.status.verification,
     });
   }
   return [...topics.values()];

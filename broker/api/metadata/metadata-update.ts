@@ -55,6 +55,7 @@ type PartitionMetadata = Pick<
   | 'elr'
   | 'adding'
   | 'removing'
+  | 'needsVerification'
 >;
 
 /** Selects the topics to include, by name. */

@@ -48,7 +48,7 @@ export const maxInFlightProposals = 2 * maxProposalsPerRequest;
 interface PendingProposal {
   readonly replica: Replica;
   readonly wire: PartitionProposal;
-  /** Undefined for resignations and leadership transfers, whose outcome arrives as metadata. */
+  /** Undefined for resignations, transfers and verifications, whose outcome arrives as metadata. */
   readonly proposal?: number;
 }
 
@@ -121,7 +121,8 @@ export class ProposalQueue {
       const { leaderEpoch } = pending.wire;
       if (proposal !== undefined)
         replica.step({ kind: 'proposal-resolved', leaderEpoch, proposal, response });
-      else if (response.kind === 'unknown') this.#retryIfCurrent(pending);
+      else if (response.kind === 'unknown' && !pending.wire.isVerified)
+        this.#retryIfCurrent(pending);
     });
   }
 

@@ -2,7 +2,8 @@
  * Repairs the damaged batches of this broker's logs from other replicas, and gives those replicas
  * copies of its own. It works on logs, so neither side needs an open replica or a leader.
  *
- * A log is tried again, less and less often, for as long as some of its damage remains.
+ * A log is tried again, less and less often, for as long as some of its damage remains. The damaged
+ * offsets are saved, so that a restart continues the repair and still reports them (rule damage-is-remembered).
  */
 import type {
   CopyBatchesRequest,
@@ -12,15 +13,15 @@ import { isServing, predatesUncleanElection } from '../../../proto/metadata/elig
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeId, TopicIdPartition } from '../../../proto/model/ids.ts';
-import { type BrokerEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
+import { type BrokerEpoch, minOffset, type Offset, offset } from '../../../proto/model/offset.ts';
 import { Backoff } from '../../../proto/runtime/backoff.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import type { LogFields, Logger } from '../../../proto/runtime/logger.ts';
 import {
-  type DamagedRange,
   describeOffsets,
   isInFirstBlock,
+  type OffsetSpan,
 } from '../../storage/core/damaged-ranges.ts';
 import { epochAt } from '../../storage/core/epoch-history.ts';
 import type { IntactBatches } from '../../storage/log/log-repair.ts';
@@ -54,8 +55,14 @@ interface RepairHost {
 
 interface Job {
   /** The offsets to examine. */
-  suspected: Pick<DamagedRange, 'from' | 'to'>[];
+  suspected: readonly OffsetSpan[];
+  /** What the last attempt examined, and what it left. */
+  examined: readonly OffsetSpan[] | undefined;
   unrepaired: readonly UnrepairedRange[];
+  /** The unrepaired ranges and the damage that was found since. */
+  known: readonly OffsetSpan[];
+  /** `known`, once it is durable. */
+  saved: readonly OffsetSpan[];
   readonly backoff: Backoff;
   /** Undefined during an attempt. */
   timer: Timer | undefined;
@@ -89,28 +96,56 @@ export class BatchRepairs {
     this.#host = host;
   }
 
-  /** The ranges that the latest attempts could not repair. */
-  unrepaired(): (UnrepairedRange & TopicIdPartition)[] {
-    return [...this.#jobs].flatMap(([log, { unrepaired }]) =>
-      unrepaired
-        .filter(({ to }) => to > log.logStartOffset && !log.isClosed)
-        .map((range) => ({ ...range, ...log.key })),
+  /** The retained offsets that are known to be damaged, with the obstacle once an attempt has met one. */
+  unrepaired(): (OffsetSpan & TopicIdPartition & { obstacle: Obstacle | undefined })[] {
+    return [...this.#jobs].flatMap(([log, { saved, unrepaired }]) =>
+      retained(log, saved).map(({ from, to }) => {
+        const obstacle = unrepaired.find((range) => range.from === from)?.obstacle;
+        return { from, to, obstacle, ...log.key };
+      }),
     );
+  }
+
+  /** `unknown` while some suspected offsets have yet to be examined. */
+  conditionOf(log: PartitionLog): 'intact' | 'unknown' | 'damaged' {
+    const job = this.#jobs.get(log);
+    if (job === undefined) return 'intact';
+    if (retained(log, job.unrepaired).length > 0) return 'damaged';
+    return job.examined === job.suspected ? 'intact' : 'unknown';
+  }
+
+  /** Continues the repairs that an earlier process left unfinished. */
+  resume(): void {
+    const { logs } = this.#options;
+    for (const { key, spans } of logs.damagedSpans()) {
+      const log = logs.get(key);
+      if (log === undefined) continue;
+      // A range without offsets lies at the edge of a segment, and may belong to either neighbour.
+      for (const { from, to } of spans)
+        this.request(log, offset(Math.max(0, from - 1)), offset(to + 1));
+      const job = this.#jobOf(log);
+      job.known = job.saved = spans;
+    }
+  }
+
+  /** Starts to repair the damage at offset `at`, which was found in the segment that begins at `base`. */
+  onFound(log: PartitionLog, at: Offset, base: Offset): void {
+    this.request(log, minOffset(base, at), offset(base + 1));
+    const job = this.#jobOf(log);
+    job.examined = undefined;
+    if (job.known.some(({ from, to }) => from <= at && at <= to)) return;
+    // An attempt in progress may already have passed this segment, so it must not be the last.
+    job.suspected = [...job.suspected];
+    this.#remember(log, job, [...job.known, { from: at, to: offset(at + 1) }]);
   }
 
   /** Starts to repair the segments that overlap [from, to). */
   request(log: PartitionLog, from: Offset, to: Offset): void {
-    const known = this.#jobs.get(log);
-    const job = known ?? {
-      suspected: [],
-      unrepaired: [],
-      backoff: new Backoff(retryBackoff),
-      timer: undefined,
-    };
-    this.#jobs.set(log, job);
+    const isNew = !this.#jobs.has(log);
+    const job = this.#jobOf(log);
     if (!job.suspected.some((span) => span.from <= from && to <= span.to))
       job.suspected = [...job.suspected, { from, to }];
-    if (known === undefined || job.timer !== undefined) this.#schedule(log, job, 0);
+    if (isNew || job.timer !== undefined) this.#schedule(log, job, 0);
   }
 
   /** Shortens the wait before the next attempt, because a broker or a leader may have appeared. */
@@ -174,6 +209,29 @@ export class BatchRepairs {
     return this.#options.logs.repair(log, (files) => files.readIntact(from, maxBytes));
   }
 
+  #jobOf(log: PartitionLog): Job {
+    return this.#jobs.getOrInsertComputed(log, () => ({
+      suspected: [],
+      examined: undefined,
+      unrepaired: [],
+      known: [],
+      saved: [],
+      backoff: new Backoff(retryBackoff),
+      timer: undefined,
+    }));
+  }
+
+  #remember(log: PartitionLog, job: Job, spans: readonly OffsetSpan[]): void {
+    const isSame = (span: OffsetSpan, index: number): boolean =>
+      span.from === job.known[index]?.from && span.to === job.known[index].to;
+    if (spans.length === job.known.length && spans.every(isSame)) return;
+    job.known = spans;
+    this.#options.logs.saveDamagedSpans(log, spans).then(
+      () => (job.saved = spans),
+      () => undefined, // It reports a failure itself.
+    );
+  }
+
   #schedule(log: PartitionLog, job: Job, delayMs: number): void {
     job.timer?.cancel();
     job.timer = this.#host.clock.after(delayMs, () => {
@@ -191,8 +249,10 @@ export class BatchRepairs {
     if (unrepaired !== undefined) {
       this.#report(log, unrepaired, job.unrepaired);
       log.integrity.damagedRanges = job.unrepaired = unrepaired;
+      job.examined = suspected;
       // More damage may have been reported meanwhile.
       if (job.suspected === suspected) {
+        this.#remember(log, job, unrepaired);
         this.#host.onAttempt(log, unrepaired);
         if (unrepaired.length === 0) return void this.#jobs.delete(log);
       }
@@ -269,6 +329,10 @@ export class BatchRepairs {
   #fields({ key }: PartitionLog): LogFields {
     return { topic: this.#host.image()?.topics.get(key.topicId)?.name, ...key };
   }
+}
+
+function retained(log: PartitionLog, spans: readonly OffsetSpan[]): OffsetSpan[] {
+  return spans.filter(({ to }) => to > log.logStartOffset && !log.isClosed);
 }
 
 /** Copies batches from remote storage. Only those below `deletableEnd` are known to match this log. */

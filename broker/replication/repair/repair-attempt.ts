@@ -10,6 +10,7 @@ import {
   type DamagedRange,
   type ExpectedSegment,
   isInFirstBlock,
+  type OffsetSpan,
 } from '../../storage/core/damaged-ranges.ts';
 import { epochAt } from '../../storage/core/epoch-history.ts';
 import { FileSystemError } from '../../storage/disk/file-system.ts';
@@ -55,7 +56,6 @@ export interface FinishedRepair {
   readonly batches: number;
 }
 
-type Span = Pick<DamagedRange, 'from' | 'to'>;
 type CopyReply = Reply & { readonly nextIntactOffset?: Offset | undefined };
 type ReceivedCopy = Copy & Pick<CopyBatchesResponse, 'isCompacted' | 'version' | 'isDoubtful'>;
 
@@ -84,7 +84,7 @@ export class RepairAttempt {
    * Returns the ranges that are still damaged, oldest first. Returns `changed` if the files have changed, so
    * that another attempt must find what remains, and undefined if the repair has to wait.
    */
-  async run(suspected: readonly Span[]): Promise<UnrepairedRange[] | 'changed' | undefined> {
+  async run(suspected: readonly OffsetSpan[]): Promise<UnrepairedRange[] | 'changed' | undefined> {
     const { leader } = this.#peers;
     if (leader !== undefined && isOutdated(this.#log, this.#peers)) return this.#recopy(leader);
     const unrepaired: UnrepairedRange[] = [];
@@ -123,7 +123,7 @@ export class RepairAttempt {
     return [{ ...all, obstacle: 'not-on-leader' }];
   }
 
-  async #survey(suspected: readonly Span[]): Promise<DamagedRange[]> {
+  async #survey(suspected: readonly OffsetSpan[]): Promise<DamagedRange[]> {
     const ranges: DamagedRange[] = [];
     let completeFrom = this.#log.rewriter.cleanedTo;
     for (const segment of this.#files.segments) {
@@ -325,7 +325,11 @@ export class RepairAttempt {
     return last.isActive ? this.#files.seal() : this.#copyAll(source, span, head);
   }
 
-  async #copyAll(source: NodeId, { from: base, to }: Span, head: ReceivedCopy): Promise<boolean> {
+  async #copyAll(
+    source: NodeId,
+    { from: base, to }: OffsetSpan,
+    head: ReceivedCopy,
+  ): Promise<boolean> {
     // If the first file is missing, its first batch may have begun below the log start.
     const isFirstMissing = base === this.#log.logStartOffset && head.headers[0]?.recordCount !== 0;
     const from = isFirstMissing && head.from < base ? head.from : base;
@@ -361,7 +365,7 @@ export class RepairAttempt {
 
   async #fetch(
     source: NodeId,
-    span: Span,
+    span: OffsetSpan,
     maxBytes: number,
     replies?: Map<NodeId, CopyReply>,
   ): Promise<ReceivedCopy | undefined> {

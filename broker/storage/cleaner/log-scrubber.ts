@@ -29,6 +29,16 @@ export interface ScrubReport {
   readonly damage: FoundDamage | undefined;
 }
 
+export interface ScrubScope {
+  /** Checks only the segment at this path. */
+  readonly path?: string | undefined;
+  /** Skips the segments that end at or below this offset. */
+  readonly from?: Offset | undefined;
+  readonly onDamage?: (damage: FoundDamage) => void;
+  /** Called with the end offset and the size of each segment that has been checked. */
+  readonly onChecked?: (endOffset: Offset, bytes: number) => void;
+}
+
 /** A sealed segment, or the flushed prefix of the active one. */
 interface StableFile extends SegmentFile {
   readonly endOffset: Offset;
@@ -47,14 +57,13 @@ export class LogScrubber {
   }
 
   /**
-   * Checks the log, or only the segment at `path`, until `throttle` closes. It goes on with the next
+   * Checks the log until `throttle` closes. It goes on with the next
    * segment after damage, since damage that cannot be repaired must not hide damage that can.
    */
   async scrub(
     log: PartitionLog,
     throttle: TokenBucket,
-    path?: string,
-    onDamage?: (damage: FoundDamage) => void,
+    { path, from = offset(0), onDamage, onChecked }: ScrubScope,
   ): Promise<ScrubReport> {
     let bytes = 0;
     let last: FoundDamage | undefined;
@@ -75,11 +84,13 @@ export class LogScrubber {
     const onlyPath = path === undefined ? undefined : resolveSuspectPath(log, files, path);
     for (const file of stableFiles(log, files)) {
       if (onlyPath !== undefined && file.path !== onlyPath) continue;
+      if (file.baseOffset < from && file.endOffset <= from) continue;
       if (throttle.isClosed || log.isClosed) break;
       const corruption = await this.#checkFile(log, file, throttle).catch(ignoreMissing);
       bytes += file.bytes;
-      if (corruption === undefined) continue;
-      report(await log.operations.run(() => this.#confirm(log, file)));
+      if (corruption !== undefined)
+        report(await log.operations.run(() => this.#confirm(log, file)));
+      if (!throttle.isClosed) onChecked?.(file.endOffset, file.bytes);
     }
     return { bytes, damage: last };
   }

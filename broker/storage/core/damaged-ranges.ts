@@ -49,6 +49,8 @@ export interface DamagedRange {
   readonly trustsFirstBlock?: boolean;
 }
 
+export type OffsetSpan = Pick<DamagedRange, 'from' | 'to'>;
+
 /** The unit in which disks lose and misplace writes. */
 export const diskBlockBytes = 4096;
 
@@ -122,6 +124,6 @@ export function damagedRanges(
   });
 }
 
-export function describeOffsets({ from, to }: Pick<DamagedRange, 'from' | 'to'>): string {
+export function describeOffsets({ from, to }: OffsetSpan): string {
   return to - from > 1 ? `offsets ${from} to ${to - 1}` : `offset ${from}`;
 }

@@ -26,7 +26,7 @@ import {
 } from '../flush/journal-format.ts';
 import { logName } from '../log-key.ts';
 import type { LogMetadata, LogPosition } from '../log-metadata.ts';
-import type { LogStore } from '../log-store.ts';
+import { type LogStore, unknownJournalFloor } from '../log-store.ts';
 import type { HandleLease, HandlePool } from '../segment/handle-pool.ts';
 import { segmentFileName } from '../segment/segment-files.ts';
 import { ignoreUnreadable, readFully } from '../segment/segment-scan.ts';
@@ -104,13 +104,14 @@ export async function redoJournal(options: RedoOptions): Promise<RedoResult> {
       else remainders.push({ file, from: run?.end ?? 0 });
     }
     runs.sort((a, b) => a.first - b.first);
+    const floor = options.floor === unknownJournalFloor ? dropOlderRuns(runs) : options.floor;
     const newest = runs.at(-1);
     if (newest !== undefined) remainders.push({ file: newest.file, from: newest.end });
-    const last = newest?.last ?? options.floor - 1;
+    const last = newest?.last ?? floor - 1;
 
     const isFileMissing = files.length < options.fileCount;
     const hasLostBlocks =
-      isFileMissing || hasGap(runs, options.floor) || (await anyHasLaterBlock(remainders, last));
+      isFileMissing || hasGap(runs, floor) || (await anyHasLaterBlock(remainders, last));
     const storedTo = await redoRuns(options, runs);
     // An unreadable sector may have held stored records.
     const isDamaged = hasLostBlocks || unreadable.size > 0;
@@ -168,6 +169,18 @@ const sequencesSkippedAfterDamage = 2 ** 32;
 interface Remainder {
   readonly file: ReadableFile;
   readonly from: number;
+}
+
+/**
+ * Keeps only the newest runs that have no gap between them, and returns their first sequence. They hold
+ * every block that is needed. Redoing an obsolete one is harmless, since fences and checkpoints still apply.
+ */
+function dropOlderRuns(runs: Run[]): number {
+  runs.splice(
+    0,
+    runs.findLastIndex((run, index) => run.first - 1 !== runs[index - 1]?.last),
+  );
+  return runs[0]?.first ?? 1;
 }
 
 /** Whether a needed block is missing before one that is present. */

@@ -23,7 +23,7 @@ import {
 } from '../log-context.ts';
 import { logName, parseLogName } from '../log-key.ts';
 import { hasBytes, type LogPosition, mayLackRecords } from '../log-metadata.ts';
-import { LogChanges, type LogStore } from '../log-store.ts';
+import { LogChanges, type LogStore, unknownJournalFloor } from '../log-store.ts';
 import { listSegmentFiles, segmentFileName } from '../segment/segment-files.ts';
 import { type RedoResult, redoDirectoryJournal } from './journal-redo.ts';
 import { type RecoveryReport, recoverLog } from './log-recovery.ts';
@@ -79,12 +79,15 @@ async function start(options: StorageOptions, base: BaseContext): Promise<Starte
         unreadablePaths: [],
       }
     : await redoDirectoryJournal(path, store, { fs, handles });
-  const context = await createLogContext(options, base, redo.nextSequence);
+  // A lost floor may have been above the last block, and a later redo would skip blocks below a fence.
+  const lowest = store.journalFloor() === unknownJournalFloor ? store.highestFence() : 0;
+  const nextSequence = Math.max(redo.nextSequence, lowest);
+  const context = await createLogContext(options, base, nextSequence);
   await finishRemovals(context);
   const recovered = await recoverLogs(context, redo, [...missing, ...short]);
 
   // The journal's contents are now in the segments, so its files can be reused.
-  const floor = secretSequence(redo.nextSequence, options.random);
+  const floor = secretSequence(nextSequence, options.random);
   const changes = new LogChanges().journalFloor(floor);
   // Any missing journal file has been dealt with or was not needed. Do not report it again later.
   if (redo.isDamaged || wasClean) changes.journalFileCount(0);

@@ -183,6 +183,7 @@ function evaluateProposal(
   // This needs the epoch check: a transfer may have been cancelled and restarted, with writes
   // between.
   if (proposal.transferredTo !== undefined) return acceptTransfer(hosted, proposal.transferredTo);
+  if (proposal.isVerified) return acceptVerification(hosted, sender);
   return (
     validateIsr(image, hosted, proposal) ??
     validateSemiSync(hosted, proposal) ??
@@ -353,6 +354,21 @@ function acceptResignation(
     details,
   } as const;
   return { kind: 'accepted', state, record: electionStartedRecord(topic.topicId, state), event };
+}
+
+/** Lets a reassignment delete replicas, now that one that stays is known to be intact. */
+function acceptVerification(hosted: HostedPartition, sender: NodeId): ProposalVerdict {
+  const { topic, partition } = hosted;
+  const subject = formatPartition(hosted);
+  if (!partition.needsVerification || partition.removing.includes(sender))
+    return rejected(
+      'INVALID_REQUEST',
+      `${subject}: no reassignment waits for broker ${sender} to verify its log`,
+    );
+  const state = nextState(topic, partition, { needsVerification: undefined });
+  const reason = `broker ${sender} has verified its log`;
+  const event = { kind: 'reassignment-advanced', subject, reason, details: {} } as const;
+  return { kind: 'accepted', state, record: partitionChangedRecord(topic.topicId, state), event };
 }
 
 function acceptTransfer(hosted: HostedPartition, successor: NodeId): ProposalVerdict {

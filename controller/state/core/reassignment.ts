@@ -12,6 +12,8 @@
  * 3. The leader is removed only after it has transferred leadership.
  * 4. Neither a target nor a cancellation brings two replicas together on one machine
  *    (rule one-replica-per-machine). An outgoing replica may share a machine with its replacement.
+ * 5. Unless it is forced or cancelled, it deletes a live replica only after a remaining one has been
+ *    copied or verified (rule verify-before-deleting).
  */
 
 import {
@@ -28,6 +30,7 @@ import {
 import { countMachines, mayHostReplica } from '../../../proto/metadata/machines.ts';
 import { rackPairs } from '../../../proto/metadata/racks.ts';
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
+import { replicaVerificationLevel } from '../../../proto/model/cluster/feature-levels.ts';
 import { type NodeId, type PartitionNumber, sameMembers } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits/limits.ts';
@@ -60,15 +63,19 @@ export interface Reassignment {
   readonly replicas: readonly NodeId[];
   /** If not empty, the request fails unless this equals the current replicas or running target. */
   readonly expectedReplicas?: readonly NodeId[];
+  /** Removes replicas without verifying a remaining one. */
+  readonly force?: boolean | undefined;
 }
 
 /** The origin of a reassignment's target. The controller may also cancel a `repair`. */
 interface Origin {
   readonly kind: 'operator' | 'controller' | 'repair';
   readonly reason: string;
+  readonly isForced?: true;
 }
 
 const byOperator: Origin = { kind: 'operator', reason: 'requested by an operator' };
+const byForce: Origin = { kind: 'operator', reason: 'forced by an operator', isForced: true };
 
 /** Begins or cancels a reassignment of one partition. */
 export function decideReassignment(
@@ -85,9 +92,16 @@ export function decideReassignment(
     return rejected('INVALID_REASSIGNMENT', message);
   }
   if (request.replicas.length === 0) return decideCancellation(image, hosted, avoided);
-  const rejection = validateTarget(image, hosted, request.replicas);
+  const { topic, partition } = hosted;
+  if (request.force && partition.needsVerification && request.replicas.join(',') === found) {
+    const state = nextState(topic, partition, { needsVerification: undefined });
+    const event = reassignmentEvent(hosted, state, 'reassignment-advanced', byForce.reason);
+    return decided(undefined, ...withNextSteps(image, { topic, partition: state }, event, avoided));
+  }
+  const origin = request.force ? byForce : byOperator;
   return (
-    rejection ?? decided(undefined, ...beginReassignment(image, hosted, request.replicas, avoided))
+    validateTarget(image, hosted, request.replicas) ??
+    decided(undefined, ...beginReassignment(image, hosted, request.replicas, avoided, origin))
   );
 }
 
@@ -116,13 +130,40 @@ export function beginReassignment(
     removing,
     formerReplicas: formerReplicas.length > 0 ? formerReplicas : targetReplicas(partition),
     isRepair: origin.kind === 'repair' ? true : undefined,
+    needsVerification: (!origin.isForced && mustVerify(image, partition, target)) || undefined,
     rackGoal: origin.kind === 'operator' ? undefined : chooseRackGoal(image, target, partition),
     suspects: partition.suspects.filter((node) => replicas.includes(node)),
   });
   const event = reassignmentEvent(hosted, state, 'reassignment-started', origin.reason);
-  const steps = advanceReassignment(image, { topic, partition: state }, avoided);
+  return withNextSteps(image, { topic, partition: state }, event, avoided);
+}
+
+/**
+ * Whether a replica that is deleted could have the only intact copy of a batch. A new replica rules that
+ * out, because it verifies every batch that it copies. A dead one cannot supply a copy anyway.
+ */
+function mustVerify(
+  image: MetadataImage,
+  { replicas, needsVerification }: PartitionState,
+  target: readonly NodeId[],
+): boolean {
+  if (image.featureLevel < replicaVerificationLevel) return false;
+  if (without(target, replicas).length > 0) return false;
+  const isAtRisk = (node: NodeId): boolean =>
+    needsVerification === true || image.brokers.get(node)?.state !== 'fenced';
+  return without(replicas, target).some(isAtRisk);
+}
+
+/** The records and events of a changed partition, and of the steps that the change allows. */
+function withNextSteps(
+  image: MetadataImage,
+  changed: HostedPartition,
+  event: EventDraft,
+  avoided: AvoidedBrokers,
+): readonly [MetadataRecord[], EventDraft[]] {
+  const steps = advanceReassignment(image, changed, avoided);
   return [
-    [partitionChangedRecord(topic.topicId, state), ...steps.records],
+    [partitionChangedRecord(changed.topic.topicId, changed.partition), ...steps.records],
     [event, ...steps.events],
   ];
 }
@@ -180,7 +221,7 @@ function nextStep(
       ? undefined
       : nextState(topic, state, { successor: wanted });
   }
-  if (needsOutgoingReplicas(topic, state)) return undefined;
+  if (state.needsVerification || needsOutgoingReplicas(topic, state)) return undefined;
   const kept = without(isr, removing);
   if (kept.length < isr.length) return nextState(topic, state, withIsr(state, kept));
   const areSettled = !removing.some((node) => state.semiSyncMembers.includes(node));
@@ -203,8 +244,8 @@ function decideCancellation(
   hosted: HostedPartition,
   avoided: AvoidedBrokers,
 ): Outcome<undefined> {
-  const { adding, removing } = hosted.partition;
-  if (adding.length === 0) {
+  const { adding, removing, needsVerification } = hosted.partition;
+  if (adding.length === 0 && !needsVerification) {
     const reason =
       removing.length === 0
         ? 'no reassignment is running'
@@ -221,8 +262,8 @@ function decideCancellation(
 }
 
 /**
- * Cancels a reassignment that is still adding replicas, by reversing it. The new replicas are then
- * removed by the usual safe steps.
+ * Cancels a reassignment that is still adding or verifying replicas, by reversing it. The new replicas
+ * are then removed by the usual safe steps.
  */
 export function revertReassignment(
   image: MetadataImage,
@@ -244,13 +285,10 @@ export function revertReassignment(
     replicas: [...(sameMembers(kept, former) ? former : kept), ...surplus, ...adding],
     adding: [],
     removing: [...surplus, ...adding],
+    needsVerification: undefined,
   });
   const event = reassignmentEvent(hosted, state, 'reassignment-cancelled', reason);
-  const steps = advanceReassignment(image, { topic, partition: state }, avoided);
-  return [
-    [partitionChangedRecord(topic.topicId, state), ...steps.records],
-    [event, ...steps.events],
-  ];
+  return withNextSteps(image, { topic, partition: state }, event, avoided);
 }
 
 /**
@@ -346,7 +384,7 @@ function droppableReplicas(
   adding: readonly NodeId[],
 ): readonly NodeId[] {
   const { replicas, removing, leader, isr, elr, lastKnownElr, semiSyncMembers } = state;
-  if (removing.length === 0 || leader === undefined) return [];
+  if (removing.length === 0 || leader === undefined || state.needsVerification) return [];
   const idle = without(replicas, [...target, ...isr, ...elr, ...lastKnownElr, ...semiSyncMembers]);
   const needed = targetReplicas(state).length;
   const dropped: NodeId[] = [];

@@ -9,9 +9,12 @@ import { HighwaterError } from '../errors.ts';
  *
  * To add a record, format or request field that a released version would misread, raise
  * `maxFeatureLevel`, and use the addition only once the metadata's `featureLevel` has reached it.
- * Level 3 is that of version 0.3.0, and turns nothing on yet.
+ * Level 3 is that of version 0.3.0.
  */
 export const featureLevels = { minFeatureLevel: 2, maxFeatureLevel: 3 } as const;
+
+/** From this level on, a reassignment verifies a remaining replica before it deletes others. */
+export const replicaVerificationLevel = 3;
 
 /**
  * Whether this version no longer runs at a level. An image passes through such a level while an old

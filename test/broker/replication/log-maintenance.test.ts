@@ -49,7 +49,13 @@ async function setup(
   const node: ReplicaNode = {
     clock,
     streams,
-    controller: { propose() {}, sendElectionReport() {}, resign() {}, transferReady() {} },
+    controller: {
+      propose() {},
+      sendElectionReport() {},
+      resign() {},
+      transferReady() {},
+      reportVerified() {},
+    },
     ...{ record() {}, requestTimer() {}, checkLease() {}, logFailed() {} },
     fail(error) {
       throw error;

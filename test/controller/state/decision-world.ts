@@ -226,6 +226,11 @@ export class DecisionWorld {
     return result;
   }
 
+  /** Sends the leader's report that it has verified its log. */
+  verify(name: string): ProposalResult {
+    return this.propose(this.proposal(name, [], { isVerified: true }));
+  }
+
   /** Sends a replica's election report and commits any resulting election. */
   report(name: string, id: number, verified: number, end: number): void {
     this.reportWith(name, id, { verified, end, suspect: false });

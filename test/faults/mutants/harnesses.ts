@@ -45,6 +45,7 @@ import type * as FetchSessions from '../../sim/scenarios/fetch-sessions.ts';
 import type * as Forks from '../../sim/scenarios/forks.ts';
 import type * as IdleIds from '../../sim/scenarios/idle-transactional-ids.ts';
 import type * as Sequences from '../../sim/scenarios/kafka-sequences.ts';
+import type * as KnownDamage from '../../sim/scenarios/known-damage.ts';
 import type * as Locks from '../../sim/scenarios/lock-contention.ts';
 import type * as LostLogs from '../../sim/scenarios/lost-logs.ts';
 import type * as Switches from '../../sim/scenarios/mirror-switches.ts';
@@ -61,6 +62,7 @@ import type * as SlowCommits from '../../sim/scenarios/slow-commits.ts';
 import type * as StateQuotas from '../../sim/scenarios/state-quotas.ts';
 import type * as TransactionFailovers from '../../sim/scenarios/transaction-failovers.ts';
 import type * as Unreadable from '../../sim/scenarios/unreadable-state.ts';
+import type * as VitalRows from '../../sim/scenarios/vital-rows.ts';
 import { importMutant } from './mutants.ts';
 
 /** Runs one seed, and throws or rejects on a violation. */
@@ -296,6 +298,22 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectChosenHistoryReturns(2),
     (module) => module.expectQuarantineResumed(),
     (module) => module.expectTieredRecordsKept(1),
+  ]),
+  scenarioHarness<typeof KnownDamage>('known-damage', 'test/sim/scenarios/known-damage.ts', [
+    (module) => module.expectRepairBeforeRemoval('leader'),
+    (module) => module.expectRepairBeforeRemoval('follower'),
+    (module) => module.expectRemovalHeldUntilRepair(),
+    (module) => module.expectReplacementStillHeld(),
+    (module) => module.expectLossRemembered('power loss'),
+    (module) => module.expectScrubContinued('shutdown'),
+    (module) => module.expectScrubContinued('power loss'),
+  ]),
+  scenarioHarness<typeof VitalRows>('known-damage', 'test/sim/scenarios/vital-rows.ts', [
+    (module) => module.expectRecordsAfterRecovery('log-node/journal-floor'),
+    (module) => module.expectRecordsAfterRecovery('log-node/journal-floor', { isIdle: true }),
+    (module) => module.expectRecordsAfterRecovery('log-node/journal-floor', { rounds: 18 }),
+    (module) => module.expectRecordsAfterRecovery('log-node/journal-floor', { rounds: 24 }),
+    (module) => module.expectRecordsAfterRecovery('log-node/journal-floor', { rounds: 27 }),
   ]),
   scenarioHarness<typeof DamagedBatches>('batch-repair', 'test/sim/scenarios/damaged-batches.ts', [
     (module) => module.expectScatteredDamageRepaired('shutdown'),

@@ -18,6 +18,7 @@ import { forkMutants } from './patches/fork.ts';
 import { formatMutants } from './patches/format.ts';
 import { groupMutants } from './patches/group.ts';
 import { kafkaGroupMutants } from './patches/kafka-group.ts';
+import { knownDamageMutants } from './patches/known-damage.ts';
 import { leaseMutants } from './patches/lease.ts';
 import { lockMutants } from './patches/lock.ts';
 import { lostLogMutants } from './patches/lost-logs.ts';
@@ -68,6 +69,7 @@ export const mutants: readonly Mutant[] = [
   ...storageMutants,
   ...lostLogMutants,
   ...batchRepairMutants,
+  ...knownDamageMutants,
   ...tieringMutants,
   ...backupMutants,
   ...mirrorMutants,

@@ -7,6 +7,7 @@ import { recoverQuorumFrom } from '../cluster/variants/lost-quorum.ts';
 import { deleteFile, filesIn, overwrite, storedBatches } from '../damage/log-files.ts';
 import { corruptRow } from '../quorum/damage.ts';
 import { startCluster } from './setup.ts';
+import { expectRecordsAfterRecovery } from './vital-rows.ts';
 
 /** A node that has stopped cleanly, with 40 batches in the three segments of topic `t`. */
 async function stoppedNode(config: Record<string, string> = {}) {
@@ -89,6 +90,19 @@ describe('the only replica of a partition', { tags: 'slow' }, () => {
 });
 
 describe('the only voter', { tags: 'slow' }, () => {
+  it.each(['quorum/vote', 'log-node/journal-floor', 'log-node/journal-files'])(
+    'keeps its records when it is recovered from a damaged row %s',
+    (row) => expectRecordsAfterRecovery(row),
+  );
+
+  it('redoes later journal blocks after losing a floor that lay above its last block', () =>
+    expectRecordsAfterRecovery('log-node/journal-floor', { isIdle: true }));
+
+  it.each([18, 24, 27])(
+    'finds the journal blocks that it needs among %i, without its floor',
+    (rounds) => expectRecordsAfterRecovery('log-node/journal-floor', { rounds }),
+  );
+
   it('refuses to start with a damaged Raft log, until the quorum is recovered', async () => {
     const scene = await stoppedNode();
     const { world, cluster, run, node } = scene;

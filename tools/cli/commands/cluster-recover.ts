@@ -1,15 +1,16 @@
 /**
  * `highwater cluster recover`: rebuilds the quorum from one controller, after a majority is lost or
- * the metadata has forked.
+ * the metadata has forked. It also rebuilds the damaged rows that keep a node from starting.
  */
 
 import { resolve } from 'node:path';
 import { hadRaftState, raftStateLostError } from '../../../broker/cluster/bootstrap-file.ts';
-import { openMetaStore } from '../../../broker/main/meta-store.ts';
+import { openForRecovery, type RecoverableStore } from '../../../broker/main/meta-store.ts';
 import {
   checkDirectoryFormat,
   type DirectoryIdentity,
   readIdentity,
+  readShutdownMarker,
 } from '../../../broker/storage/data-directory.ts';
 import { nodeFileSystem } from '../../../broker/storage/disk/node-file-system.ts';
 import { type Voter, voterId } from '../../../controller/raft/core/voter.ts';
@@ -64,11 +65,14 @@ export const clusterRecoverCommand: Command = {
   ],
   run: (context) =>
     withStore(resolve(context.option('data') ?? './data'), async (store, identity) => {
+      if (store.vitalRows.length > 0 && !store.hasLostVote) return rebuildRows(context, store);
       const survey = inspectControllerStore(store);
       if (context.has('choose-history') && (context.has('accept-loss') || context.has('address')))
         throw new UsageError('--choose-history cannot be combined with --accept-loss or --address');
       if (context.has('choose-history')) return choose(context, store, survey);
       printReport(context, survey, identity);
+      const isAlone = survey.voters.every(({ nodeId }) => nodeId === identity.nodeId);
+      context.output.print(`\n${describeRisk(survey, isAlone)}`);
       const self = survivingVoter(survey, identity, context.option('address'));
       if (!context.has('accept-loss')) {
         const next =
@@ -79,13 +83,31 @@ export const clusterRecoverCommand: Command = {
         return exitCodes.ok;
       }
       await recoverAsSoleVoter(store, self);
+      const others =
+        ' Empty the data directories of all other\ncontrollers before starting them, then add each with "highwater cluster voters add".';
       context.output.print(
-        `\nNode ${identity.nodeId} is now the only voter. Start it. Empty the data directories of all other\n` +
-          'controllers before starting them, then add each with "highwater cluster voters add".',
+        `\nNode ${identity.nodeId} is now the only voter. Start it.${isAlone ? '' : others}`,
       );
       return exitCodes.ok;
     }),
 };
+
+/** Rebuilds the rows that describe the flush journal. The quorum is not involved. */
+async function rebuildRows(context: CommandContext, store: RecoverableStore): Promise<number> {
+  const { output } = context;
+  output.value({ damagedRows: store.vitalRows });
+  output.print(`
+These rows can be rebuilt from the node's other files. That keeps its records and metadata, and changes no voter.
+But the next start cannot tell whether a part of the flush journal is missing too.`);
+  const isAccepted = context.has('accept-loss');
+  if (isAccepted) await store.commit([]);
+  output.print(
+    isAccepted
+      ? '\nRebuilt the rows. Start the node.'
+      : '\nNothing was changed. Run again with --accept-loss to rebuild them.',
+  );
+  return exitCodes.ok;
+}
 
 async function choose(
   { output }: CommandContext,
@@ -125,9 +147,14 @@ function printReport(
         .sort(),
     }),
   });
-  if (fork !== undefined) return output.print(`\n${describeFork(fork)}`);
-  output.print(`
-Use this only if a majority of the voters (${voters.map((voter) => voter.nodeId).join(', ')}) have permanently lost their storage.
+}
+
+function describeRisk(survey: ControllerStoreSummary, isAlone: boolean): string {
+  const { lastIndex, damagedFrom, voters, fork } = survey;
+  if (fork !== undefined) return describeFork(fork);
+  if (isAlone && damagedFrom === undefined)
+    return 'This node is the only voter, and its metadata log is intact. Recovery keeps all metadata and records.';
+  return `Use this only if a majority of the voters (${voters.map((voter) => voter.nodeId).join(', ')}) have permanently lost their storage.
 If they can still be started, start them instead: that loses nothing.
 
 Recovery may lose every metadata change committed after entry ${lastIndex} of this controller's log:
@@ -135,7 +162,7 @@ Recovery may lose every metadata change committed after entry ${lastIndex} of th
   - Leader and ISR changes. Every partition elects a leader based on its replicas' logs. Records
     acknowledged by replicas that never return may be lost, as in an unclean election.
 If several controllers survived, run this on each without --accept-loss. Recover the one with the
-highest lastTerm, breaking ties by the highest lastIndex.`);
+highest lastTerm, breaking ties by the highest lastIndex.`;
 }
 
 /** Returns this node's voter entry, with a new address if one is given. */
@@ -156,7 +183,7 @@ function survivingVoter(
 
 async function withStore(
   path: string,
-  work: (store: KeyValueStore, identity: DirectoryIdentity) => Promise<number>,
+  work: (store: RecoverableStore, identity: DirectoryIdentity) => Promise<number>,
 ): Promise<number> {
   const fs = nodeFileSystem({});
   await checkDirectoryFormat(fs, path);
@@ -166,7 +193,8 @@ async function withStore(
   const lock = await fs.lock(`${path}/lock`);
   if (lock === undefined)
     throw new HighwaterError('INVALID_CONFIG', `A node is using ${path}; stop it first.`);
-  const store = await openMetaStore(lmdbKeyValueOpener({ clock: nodeClock }), path);
+  const cleanFloor = (await readShutdownMarker(fs, path))?.journalFloor;
+  const store = await openForRecovery(lmdbKeyValueOpener({ clock: nodeClock }), path, cleanFloor);
   try {
     if (loadQuorum(store).recovery.isEmpty && (await hadRaftState({ fs, path })))
       throw raftStateLostError(path);

@@ -105,6 +105,11 @@ export const clusterReassignCommand: Command = {
   positionals: ['<topic/partition>', '[nodes]'],
   options: [
     { name: 'cancel', description: 'Cancel the reassignment in progress.' },
+    {
+      name: 'force',
+      description:
+        'Delete replicas without verifying one that remains. This can lose damaged records.',
+    },
     ...clusterOptions,
   ],
   examples: [
@@ -119,8 +124,11 @@ export const clusterReassignCommand: Command = {
         throw new UsageError(
           'specify either the target nodes (preferred leader first) or --cancel',
         );
+      const force = context.has('force');
+      if (force && nodes === undefined)
+        throw new UsageError('--force cannot be combined with --cancel');
       const replicas = nodes === undefined ? [] : parseNodeList(nodes, 'nodes');
-      await client.admin.reassignPartition(target, replicas, { signal: context.signal });
+      await client.admin.reassignPartition(target, replicas, { force, signal: context.signal });
       const outcome = nodes === undefined ? 'cancelled' : 'started';
       context.output.print(`${target.topic}/${target.partition}: reassignment ${outcome}`);
       return exitCodes.ok;

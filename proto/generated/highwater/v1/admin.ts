@@ -2130,6 +2130,8 @@ export interface LogDescription {
   readonly sizeBytes: number;
   /** Present on the leader of a tiered partition, once it has reached the bucket. */
   readonly remote?: RemoteLogDescription | undefined;
+  /** Present on a leader that must verify its log before a reassignment deletes other replicas. */
+  readonly verification?: LogVerification | undefined;
 }
 
 export const LogDescription = {
@@ -2139,6 +2141,7 @@ export const LogDescription = {
     if (message.highWatermark !== undefined) writeVarint64(writer.uint32(24), 'uint64', message.highWatermark);
     if (message.sizeBytes !== 0) writeVarint64(writer.uint32(32), 'uint64', message.sizeBytes);
     if (message.remote !== undefined) RemoteLogDescription.write(message.remote, writer.uint32(42).fork()).ldelim();
+    if (message.verification !== undefined) LogVerification.write(message.verification, writer.uint32(50).fork()).ldelim();
     return writer;
   },
   encode(message: LogDescription): readonly Uint8Array[] {
@@ -2150,6 +2153,7 @@ export const LogDescription = {
     let highWatermark_: Offset | undefined = undefined;
     let sizeBytes_: number = 0;
     let remote_: RemoteLogDescription | undefined = undefined;
+    let verification_: LogVerification | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -2158,14 +2162,49 @@ export const LogDescription = {
         case 24: highWatermark_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'high_watermark'), 'high_watermark'); break;
         case 32: sizeBytes_ = readVarint64(reader, 'uint64', 'size_bytes'); break;
         case 42: remote_ = RemoteLogDescription.read(reader, beginNested(reader)); break;
+        case 50: verification_ = LogVerification.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { partition: partition_, logStartOffset: logStartOffset_, highWatermark: highWatermark_, sizeBytes: sizeBytes_, remote: remote_ };
+    return { partition: partition_, logStartOffset: logStartOffset_, highWatermark: highWatermark_, sizeBytes: sizeBytes_, remote: remote_, verification: verification_ };
   },
   decode(bytes: Uint8Array): LogDescription {
     return decodeMessage('LogDescription', bytes, (reader) => LogDescription.read(reader, reader.len));
+  },
+};
+
+export interface LogVerification {
+  readonly checkedBytes: number;
+  /** The log has damage that no other replica has been able to repair. */
+  readonly isDamaged: boolean;
+}
+
+export const LogVerification = {
+  write(message: LogVerification, writer: Writer): Writer {
+    if (message.checkedBytes !== 0) writeVarint64(writer.uint32(8), 'uint64', message.checkedBytes);
+    if (message.isDamaged) writer.uint32(16).bool(message.isDamaged);
+    return writer;
+  },
+  encode(message: LogVerification): readonly Uint8Array[] {
+    return [LogVerification.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): LogVerification {
+    let checkedBytes_: number = 0;
+    let isDamaged_: boolean = false;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: checkedBytes_ = readVarint64(reader, 'uint64', 'checked_bytes'); break;
+        case 16: isDamaged_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { checkedBytes: checkedBytes_, isDamaged: isDamaged_ };
+  },
+  decode(bytes: Uint8Array): LogVerification {
+    return decodeMessage('LogVerification', bytes, (reader) => LogVerification.read(reader, reader.len));
   },
 };
 
@@ -3149,6 +3188,9 @@ export interface ReassignPartitionRequest {
   /** Rejects the request with INVALID_REASSIGNMENT unless the partition has exactly these replicas
    * in this order. During a reassignment, its target is compared. Empty skips the check. */
   readonly expectedReplicas: readonly NodeId[];
+  /** Deletes the removed replicas without first verifying a remaining one. With the target of a
+   * reassignment that is waiting for that, lets it finish. */
+  readonly force?: boolean | undefined;
 }
 
 export const ReassignPartitionRequest = {
@@ -3158,6 +3200,7 @@ export const ReassignPartitionRequest = {
     if (message.partition !== 0) writer.uint32(24).uint32(message.partition);
     if (message.replicas.length > 0) { writer.uint32(34).fork(); for (const item of message.replicas) writer.uint32(item); writer.ldelim(); }
     if (message.expectedReplicas.length > 0) { writer.uint32(42).fork(); for (const item of message.expectedReplicas) writer.uint32(item); writer.ldelim(); }
+    if (message.force !== undefined) writer.uint32(48).bool(message.force);
     return writer;
   },
   encode(message: ReassignPartitionRequest): readonly Uint8Array[] {
@@ -3169,6 +3212,7 @@ export const ReassignPartitionRequest = {
     let partition_: PartitionNumber = 0 as PartitionNumber;
     const replicas_: NodeId[] = [];
     const expectedReplicas_: NodeId[] = [];
+    let force_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -3179,11 +3223,12 @@ export const ReassignPartitionRequest = {
         case 32: checkListLimit(replicas_.length, 'replicas'); replicas_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'replicas'))); break;
         case 42: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(expectedReplicas_.length, 'expected_replicas'); expectedReplicas_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'expected_replicas'))); } checkEnd(reader, stop); break; }
         case 40: checkListLimit(expectedReplicas_.length, 'expected_replicas'); expectedReplicas_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'expected_replicas'))); break;
+        case 48: force_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, topic: topic_, partition: partition_, replicas: replicas_, expectedReplicas: expectedReplicas_ };
+    return { requestId: requestId_, topic: topic_, partition: partition_, replicas: replicas_, expectedReplicas: expectedReplicas_, force: force_ };
   },
   decode(bytes: Uint8Array): ReassignPartitionRequest {
     return decodeMessage('ReassignPartitionRequest', bytes, (reader) => ReassignPartitionRequest.read(reader, reader.len));

@@ -343,6 +343,8 @@ export interface Partition {
   readonly adding: readonly NodeId[];
   /** Replicas that a reassignment removes once the added ones are in sync. */
   readonly removing: readonly NodeId[];
+  /** The reassignment removes nothing until a remaining replica has verified its log. */
+  readonly needsVerification?: boolean | undefined;
 }
 
 export const Partition = {
@@ -356,6 +358,7 @@ export const Partition = {
     if (message.elr.length > 0) { writer.uint32(58).fork(); for (const item of message.elr) writer.uint32(item); writer.ldelim(); }
     if (message.adding.length > 0) { writer.uint32(66).fork(); for (const item of message.adding) writer.uint32(item); writer.ldelim(); }
     if (message.removing.length > 0) { writer.uint32(74).fork(); for (const item of message.removing) writer.uint32(item); writer.ldelim(); }
+    if (message.needsVerification !== undefined) writer.uint32(80).bool(message.needsVerification);
     return writer;
   },
   encode(message: Partition): readonly Uint8Array[] {
@@ -371,6 +374,7 @@ export const Partition = {
     const elr_: NodeId[] = [];
     const adding_: NodeId[] = [];
     const removing_: NodeId[] = [];
+    let needsVerification_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -388,11 +392,12 @@ export const Partition = {
         case 64: checkListLimit(adding_.length, 'adding'); adding_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'adding'))); break;
         case 74: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(removing_.length, 'removing'); removing_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'removing'))); } checkEnd(reader, stop); break; }
         case 72: checkListLimit(removing_.length, 'removing'); removing_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'removing'))); break;
+        case 80: needsVerification_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { partition: partition_, leader: leader_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, replicas: replicas_, isr: isr_, elr: elr_, adding: adding_, removing: removing_ };
+    return { partition: partition_, leader: leader_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, replicas: replicas_, isr: isr_, elr: elr_, adding: adding_, removing: removing_, needsVerification: needsVerification_ };
   },
   decode(bytes: Uint8Array): Partition {
     return decodeMessage('Partition', bytes, (reader) => Partition.read(reader, reader.len));

@@ -33,6 +33,7 @@ export async function createManager(limits: Partial<LogLimits> = {}, world = new
       sendElectionReport() {},
       resign: (_: unknown, epoch: number) => resigned.push(epoch),
       transferReady() {},
+      reportVerified() {},
       close() {},
     },
     record: (_: unknown, { event }: { readonly event: string }) => emitted.push(event),

@@ -36,7 +36,7 @@ export async function startReplica(
   const node: ReplicaNode = {
     ...{ clock, streams, record() {}, requestTimer() {}, checkLease() {} },
     controller: controller ?? {
-      ...{ sendElectionReport() {}, resign() {}, transferReady() {} },
+      ...{ sendElectionReport() {}, resign() {}, transferReady() {}, reportVerified() {} },
       propose: (_replica, proposal) => void proposals.push(proposal),
     },
     logFailed: (_replica, failure) => void failures.push(failure),

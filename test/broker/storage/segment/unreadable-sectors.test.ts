@@ -57,7 +57,7 @@ describe('an unreadable disk sector', () => {
     expect(log.storedEnd).toBe(11);
     const path = `/data/logs/${logName(keyOf(0))}/00000000000000000008.log`;
     const throttle = new TokenBucket(world.clock, 1e9);
-    const found = await world.run(world.directory.scrub(keyOf(0), throttle, path));
+    const found = await world.run(world.directory.scrub(keyOf(0), throttle, { path }));
     expect(found?.damage).toMatchObject({ at: 9, reason: 'unreadable disk sector' });
     await world.run(log.integrity.markDamage(offset(9)));
     log.setHighWatermark(offset(9));
@@ -148,7 +148,7 @@ describe('an unreadable disk sector', () => {
     makeUnreadable(world, '06.log', 900);
     const path = `/data/logs/${logName(keyOf(0))}/00000000000000000006.log`;
     const found = await world.run(
-      world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9), path),
+      world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9), { path }),
     );
     expect(found?.damage).toMatchObject({ at: 7 });
     const log = world.log();

@@ -205,10 +205,33 @@ describe('partition reassignment', () => {
     world.commit(decideReassignment(world.image, to(1, 2, 3)));
     expect(world.partition('orders')).toMatchObject({ isr: [1, 2, 4], adding: [3], removing: [4] });
     world.propose(world.proposal('orders', [1, 2, 4, 3]));
+    // It has copied only what it missed.
+    world.verify('orders');
     expect(world.partition('orders')).toMatchObject({ isr: [1, 2, 3], adding: [], removing: [4] });
     world.heartbeat(4, { diskFailing: true });
     const error = rejection(decideReassignment(world.image, to(1, 2, 4)));
     expect(error.message).toContain('broker 4 is fenced');
+  });
+
+  it('removes no replica until a leader that stays has verified its log', () => {
+    const world = fourBrokers();
+    world.commit(decideReassignment(world.image, to(2)));
+    expect(world.verify('orders').code).toBe('INVALID_REQUEST');
+    world.propose(world.proposal('orders', [1, 2, 3], { transferredTo: nodeId(2) }));
+    world.electAll(2);
+    expect(world.partition('orders')).toMatchObject({ leader: 2, isr: [1, 2, 3] });
+    world.verify('orders');
+    expect(world.partition('orders')).toMatchObject({ replicas: [2], isr: [2] });
+  });
+
+  it('asks for no verification at feature level 2, where leaders may not know of it', () => {
+    const world = fourBrokers();
+    world.image = { ...world.image, featureLevel: 2 };
+    world.commit(decideReassignment(world.image, to(1)));
+    expect(world.partition('orders')).toMatchObject({
+      replicas: [1],
+      needsVerification: undefined,
+    });
   });
 
   it('keeps min ISR and the replica count when it replaces another reassignment', () => {

@@ -208,8 +208,8 @@ export const controllerMutants: readonly Mutant[] = [
       withoutAssertions('controller/state/core/reassignment.ts'),
       {
         file: 'controller/state/core/reassignment.ts',
-        find: 'if (needsOutgoingReplicas(topic, state)) return undefined;',
-        replace: '',
+        find: '|| needsOutgoingReplicas(topic, state)) return undefined;',
+        replace: ') return undefined;',
       },
     ],
   },

@@ -2,6 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { lmdbKeyValueOpener } from '../../../../proto/runtime/node/lmdb-key-value.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { clusterRecoverCommand } from '../../../../tools/cli/commands/cluster-recover.ts';
 import { runCommand } from '../../../../tools/lib/command-line/command-line.ts';
 import { startSingleNode } from '../../../broker/main/single-node.ts';
@@ -35,6 +37,22 @@ async function recover(...args: readonly string[]) {
 describe('highwater cluster recover', () => {
   it('leaves a working node when run twice', { tags: 'slow' }, async () => {
     expect(await recover('--accept-loss')).toEqual({ code: 0, err: '' });
+    expect(await recover('--accept-loss')).toEqual({ code: 0, err: '' });
+    await serveAndStop();
+  });
+
+  it.each([
+    ['quorum', 'vote'],
+    ['log-node', 'journal-floor'],
+  ])('brings back a node with a damaged row %s/%s', { tags: 'slow' }, async (table, name) => {
+    const options = { durability: 'synced', tables: [table] } as const;
+    const store = await lmdbKeyValueOpener({ clock: nodeClock }).open(join(data, 'meta'), options);
+    await store.commit([{ table, key: Buffer.from(name), value: Buffer.from('damaged!') }]);
+    await store.close();
+    expect(await recover()).toEqual({ code: 0, err: '' });
+    await expect(startSingleNode(data)).rejects.toThrow(
+      `"highwater cluster recover --data ${data}"`,
+    );
     expect(await recover('--accept-loss')).toEqual({ code: 0, err: '' });
     await serveAndStop();
   });

@@ -1038,6 +1038,8 @@ export interface PartitionState {
   /** Set while the controller has put more replicas in one rack than it wanted to: the number of
    * pairs of replicas that should share a rack. */
   readonly rackGoal?: number | undefined;
+  /** The reassignment removes nothing until a remaining replica has verified its log. From level 3. */
+  readonly needsVerification?: boolean | undefined;
 }
 
 export const PartitionState = {
@@ -1062,6 +1064,7 @@ export const PartitionState = {
     if (message.unconfirmed.length > 0) { writer.uint32(146).fork(); for (const item of message.unconfirmed) writer.uint32(item); writer.ldelim(); }
     if (message.isRepair !== undefined) writer.uint32(152).bool(message.isRepair);
     if (message.rackGoal !== undefined) writer.uint32(160).uint32(message.rackGoal);
+    if (message.needsVerification !== undefined) writer.uint32(168).bool(message.needsVerification);
     return writer;
   },
   encode(message: PartitionState): readonly Uint8Array[] {
@@ -1088,6 +1091,7 @@ export const PartitionState = {
     const unconfirmed_: NodeId[] = [];
     let isRepair_: boolean | undefined = undefined;
     let rackGoal_: number | undefined = undefined;
+    let needsVerification_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1121,11 +1125,12 @@ export const PartitionState = {
         case 144: checkListLimit(unconfirmed_.length, 'unconfirmed'); unconfirmed_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unconfirmed'))); break;
         case 152: isRepair_ = reader.bool(); break;
         case 160: rackGoal_ = reader.uint32(); break;
+        case 168: needsVerification_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { partition: partition_, leader: leader_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, replicas: replicas_, isr: isr_, elr: elr_, lastKnownElr: lastKnownElr_, semiSyncMembers: semiSyncMembers_, semiSyncReplicas: semiSyncReplicas_, adding: adding_, removing: removing_, suspects: suspects_, uncleanEpoch: uncleanEpoch_, successor: successor_, electionCause: electionCause_, formerReplicas: formerReplicas_, unconfirmed: unconfirmed_, isRepair: isRepair_, rackGoal: rackGoal_ };
+    return { partition: partition_, leader: leader_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, replicas: replicas_, isr: isr_, elr: elr_, lastKnownElr: lastKnownElr_, semiSyncMembers: semiSyncMembers_, semiSyncReplicas: semiSyncReplicas_, adding: adding_, removing: removing_, suspects: suspects_, uncleanEpoch: uncleanEpoch_, successor: successor_, electionCause: electionCause_, formerReplicas: formerReplicas_, unconfirmed: unconfirmed_, isRepair: isRepair_, rackGoal: rackGoal_, needsVerification: needsVerification_ };
   },
   decode(bytes: Uint8Array): PartitionState {
     return decodeMessage('PartitionState', bytes, (reader) => PartitionState.read(reader, reader.len));

@@ -400,6 +400,8 @@ export interface PartitionProposal {
   /** Offers to yield leadership, because the replicas leaving the ISR cannot reach the leader. This
    * node is one of them and has all acknowledged records. */
   readonly offeredTo?: NodeId | undefined;
+  /** The leader has read its whole log for a reassignment, and found it intact. */
+  readonly isVerified?: boolean | undefined;
 }
 
 export const PartitionProposal = {
@@ -416,6 +418,7 @@ export const PartitionProposal = {
     if (message.semiSyncReplicas !== 0) writer.uint32(80).uint32(message.semiSyncReplicas);
     if (message.resigns) writer.uint32(88).bool(message.resigns);
     if (message.offeredTo !== undefined) writer.uint32(96).uint32(message.offeredTo);
+    if (message.isVerified !== undefined) writer.uint32(104).bool(message.isVerified);
     return writer;
   },
   encode(message: PartitionProposal): readonly Uint8Array[] {
@@ -434,6 +437,7 @@ export const PartitionProposal = {
     let semiSyncReplicas_: number = 0;
     let resigns_: boolean = false;
     let offeredTo_: NodeId | undefined = undefined;
+    let isVerified_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -458,11 +462,12 @@ export const PartitionProposal = {
         case 80: semiSyncReplicas_ = reader.uint32(); break;
         case 88: resigns_ = reader.bool(); break;
         case 96: offeredTo_ = applyBrand(makeNodeId, reader.uint32(), 'offered_to'); break;
+        case 104: isVerified_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, isr: isr_, semiSync: semiSync_, reason: reason_, details: details_, transferredTo: transferredTo_, semiSyncReplicas: semiSyncReplicas_, resigns: resigns_, offeredTo: offeredTo_ };
+    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, isr: isr_, semiSync: semiSync_, reason: reason_, details: details_, transferredTo: transferredTo_, semiSyncReplicas: semiSyncReplicas_, resigns: resigns_, offeredTo: offeredTo_, isVerified: isVerified_ };
   },
   decode(bytes: Uint8Array): PartitionProposal {
     return decodeMessage('PartitionProposal', bytes, (reader) => PartitionProposal.read(reader, reader.len));

@@ -122,6 +122,8 @@ describe('broker removal', () => {
     expect(world.partition('orders')).toMatchObject({ isr: [2, 3, 4], removing: [2, 3] });
     world.commit(decideIntent(world.image, nodeId(1), 'remove'));
     world.settle();
+    world.verify('orders');
+    world.settle();
     expect(world.partition('orders')).toMatchObject({ replicas: { length: 2 }, removing: [] });
     expect(world.image.brokers.keys()).toEqual([2, 3, 4]);
   });
@@ -135,6 +137,8 @@ describe('broker removal', () => {
     ] as const) {
       world.commit(decideIntent(world.image, nodeId(gone), 'remove'));
       world.nowMs += defaultMaintenanceOptions.rebalanceIntervalMs;
+      world.settle();
+      world.verify('__groups');
       world.settle();
       expect(world.partition('__groups')).toMatchObject({ replicas: left, isr: left });
       expect(world.image.brokers.keys()).toEqual(left);
