@@ -16,6 +16,7 @@ import {
 } from './cluster/variants/variants.ts';
 import { damageGoals } from './damage/simulate.ts';
 import { backupGoals, clusterGoals, quorumGoals } from './goals.ts';
+import { operatorGoals } from './operator/simulate.ts';
 import { runInThisProcess, runRange, workersFor } from './runner/seed-pool.ts';
 import { replayCommand, type SeedRun } from './runner/seed-run.ts';
 import { shrink } from './runner/shrink.ts';
@@ -34,6 +35,7 @@ Name variants to run only those. Compaction and automatic repair need no variant
   --of cluster|quorum     simulate a whole cluster (default) or only the controller quorum
   --of backup             destroy a cluster at a random moment, restore it and resume its applications
   --of damage             damage the files of several brokers at once; every record with a copy must return
+  --of operator           change settings and replicas, drain and restart, with a backlog and undetected damage
 ${variantNames.map((name) => `  --${name.padEnd(22)}${variants[name].description}`).join('\n')}
   --mutant NAME           patch a bug into the product (see npm run suite -- mutants --list)
   --faults 1,2,3 | none   inject only these of the seed's faults
@@ -41,7 +43,7 @@ ${variantNames.map((name) => `  --${name.padEnd(22)}${variants[name].description
   --workers N             number of processes (default: one per CPU)
   --lines N               number of trace lines to print (default: 400)
 
-Exits with 1 if an invariant is violated, or if 300 or more seeds (100 of damage) miss a coverage goal.
+Exits with 1 if an invariant is violated, or if 300 or more seeds (100 of damage or operator) miss a coverage goal.
 The trace of each failed seed is saved in test-results.`;
 
 const { values } = parseToolOptions(usage, {
@@ -77,7 +79,7 @@ const { values } = parseToolOptions(usage, {
 });
 
 /** Coverage goals are enforced only for ranges of at least this size. */
-const seedsForGoals = values.of === 'damage' ? 100 : 300;
+const seedsForGoals = values.of === 'damage' || values.of === 'operator' ? 100 : 300;
 /** A run that fails this often has a defect that hides the others. */
 const maxFailures = 100;
 
@@ -170,7 +172,9 @@ async function printShrunk(run: SeedRun, failed: RunResult): Promise<void> {
 /** Fails the command if no seed reached some coverage goal. */
 function checkGoals(reached: ReadonlyMap<string, number>, selected: readonly Variant[]): void {
   const defaults =
-    { quorum: quorumGoals, backup: backupGoals, damage: damageGoals }[values.of] ?? clusterGoals;
+    { quorum: quorumGoals, backup: backupGoals, damage: damageGoals, operator: operatorGoals }[
+      values.of
+    ] ?? clusterGoals;
   // Other variants change the faults or remove workloads, so they reach only their own goals.
   const hasDefaults = selected.length === 0 || selected === everyFeature;
   const goals = [...(hasDefaults ? defaults : []), ...variantGoals(selected)];
@@ -182,8 +186,16 @@ function checkGoals(reached: ReadonlyMap<string, number>, selected: readonly Var
 
 function parseRun(): SeedRun {
   const { of, mutant, faults } = values;
-  if (of !== 'cluster' && of !== 'quorum' && of !== 'backup' && of !== 'damage')
-    throw new Error(`unknown simulator "${of}"; expected cluster, quorum, backup or damage`);
+  if (
+    of !== 'cluster' &&
+    of !== 'quorum' &&
+    of !== 'backup' &&
+    of !== 'damage' &&
+    of !== 'operator'
+  )
+    throw new Error(
+      `unknown simulator "${of}"; expected cluster, quorum, backup, damage or operator`,
+    );
   const numbers = faults === 'none' ? [] : faults?.split(',').map(Number);
   const named = variantNames.filter((name) => values[name]);
   if (values.plain && named.length > 0)

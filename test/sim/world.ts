@@ -70,6 +70,12 @@ export class World {
       for (const checker of this.#checkers) checker.check();
     });
   }
+  /** The part of a run's result that the world has recorded. */
+  get outcome() {
+    const { trace, time, reached } = this;
+    const totals = { events: time.executedCount, virtualMs: time.now() };
+    return { traceHash: trace.digest, reached, tail: trace.tail, ...totals };
+  }
 
   watch(...checkers: readonly Checker[]): void {
     this.#checkers.push(...checkers);

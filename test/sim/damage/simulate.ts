@@ -82,17 +82,7 @@ export async function simulateDamage(seed: number): Promise<RunResult> {
   } catch (caught) {
     violation = caught instanceof Violation ? caught.message : formatError(caught);
   }
-  const { trace, time, reached } = world;
-  const totals = { events: time.executedCount, virtualMs: time.now(), acknowledged };
-  return {
-    seed,
-    swarm: topics,
-    violation,
-    traceHash: trace.digest,
-    reached,
-    tail: trace.tail,
-    ...totals,
-  };
+  return { ...world.outcome, seed, swarm: topics, violation, acknowledged };
 }
 
 class DamageRun {

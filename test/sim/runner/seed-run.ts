@@ -4,11 +4,12 @@ import type { Reduction } from '../cluster/reduction.ts';
 import { simulateCluster } from '../cluster/simulate.ts';
 import type { Variant } from '../cluster/variants/variants.ts';
 import { simulateDamage } from '../damage/simulate.ts';
+import { simulateOperator } from '../operator/simulate.ts';
 import { simulateQuorum } from '../quorum/simulate.ts';
 import type { RunResult } from '../world.ts';
 
 export interface SeedRun {
-  readonly of: 'cluster' | 'quorum' | 'backup' | 'damage';
+  readonly of: 'cluster' | 'quorum' | 'backup' | 'damage' | 'operator';
   /** The name of a mutant from test/faults/mutants. The caller must load this module with it applied. */
   readonly mutant: string | undefined;
   readonly variants: readonly Variant[];
@@ -29,6 +30,7 @@ function runSeed(run: SeedRun, seed: number): Promise<RunResult> {
   const { variants, reduction } = run;
   if (run.of === 'backup') return simulateDisaster(seed);
   if (run.of === 'damage') return simulateDamage(seed);
+  if (run.of === 'operator') return simulateOperator(seed);
   return run.of === 'quorum'
     ? simulateQuorum(seed)
     : simulateCluster(seed, { variants, reduction });

@@ -79,7 +79,11 @@ export function releaseSuites(): Suite[] {
     { name: 'kubernetes', steps: testFiles('kubernetes') },
     {
       name: 'sim',
-      steps: [step('sim', '--seeds 1..100'), step('sim', '--of damage --seeds 1..100')],
+      steps: [
+        step('sim', '--seeds 1..100'),
+        step('sim', '--of damage --seeds 1..100'),
+        step('sim', '--of operator --seeds 1..100'),
+      ],
     },
     { name: 'sweep', steps: [step('sweep')] },
     {
