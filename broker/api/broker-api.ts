@@ -103,11 +103,11 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
     ],
     ackCheck: (candidate) => transactions.checkAck(candidate),
   });
-  const admin = new AdminApi(dependencies);
   const plain = new PlainRecordsApi({ ...dependencies, produce, fetch });
   const logs = brokerQueueLogs({ ...dependencies, fetch, offsets, plain });
   const shareLeaders = new ShareLeaders({ ...options, logs });
   const progress = new QueueProgress({ ...dependencies, shareLeaders });
+  const admin = new AdminApi({ ...dependencies, progress });
   return {
     admission,
     produce,

@@ -52,6 +52,7 @@ export class QueueProgress {
     options.calls.handle(brokerMethods.describeShare, ({ share, revision }, { deadlineMs }) =>
       this.#withLeader(share, async (leader) => {
         if (revision !== undefined) await waitForRevision(options, revision, deadlineMs);
+        leader.refresh();
         // The counts are most needed when the log cannot be read.
         await leader.measureAge().catch(() => undefined);
         const stats = leader.stats();

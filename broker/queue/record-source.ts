@@ -6,7 +6,6 @@
  * `readableFrom` excludes its records until `probe` succeeds.
  */
 
-import type { QueueImage } from '../../proto/metadata/image.ts';
 import {
   deliverAtHeader,
   parseDueMs,
@@ -24,6 +23,7 @@ import type { RecordCursor } from '../../proto/records/record-cursor.ts';
 import { whenAborted } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
+import type { ScanRules } from './core/scan-rules.ts';
 import type { ScannedRecord } from './core/share-partition.ts';
 import { IndexedBatch } from './indexed-batch.ts';
 import type { LogAccess, LogRange } from './queue-logs.ts';
@@ -136,7 +136,11 @@ export class RecordSource {
   /** Examines some records from an offset that the queue may read, and returns the queue's jobs. */
   async scan(
     from: Offset,
-    { name, settings: { delays, order, readUncommitted } }: QueueImage,
+    {
+      name,
+      settings: { delays, order, readUncommitted },
+    }: { readonly name: string; readonly settings: ScanRules },
+    until = Number.POSITIVE_INFINITY,
   ): Promise<{ readonly records: ScannedRecord[]; readonly end: Offset }> {
     const { batches, end } = await this.#chunkAt({
       offset: from,
@@ -151,7 +155,8 @@ export class RecordSource {
       const { mayBeRedriven } = batch;
       const cursor = delays || mayBeRedriven || order === 'key' ? batch.cursorAt(first) : undefined;
       for (let index = first; index < batch.header.recordCount; index++, cursor?.next()) {
-        if (examined++ === maxScannedRecords) return { records, end: batch.offsetAt(index) };
+        if (examined++ === maxScannedRecords || batch.offsetAt(index) >= until)
+          return { records, end: batch.offsetAt(index) };
         if (cursor && mayBeRedriven && isRedrivenForOther(cursor, name, this.#partition)) continue;
         records.push({
           offset: batch.offsetAt(index),
@@ -164,6 +169,21 @@ export class RecordSource {
       }
     }
     return { records, end };
+  }
+
+  /** Scans the jobs at ascending offsets again, for both their key hashes and their due times. */
+  async rescan(offsets: readonly Offset[], queue: string): Promise<Map<Offset, ScannedRecord>> {
+    const settings = { order: 'key', delays: true, readUncommitted: true } as const;
+    const until = (offsets.at(-1) ?? 0) + 1;
+    const found = new Map<Offset, ScannedRecord>();
+    let next = 0;
+    for (const at of offsets) {
+      if (at < next) continue;
+      const { records, end } = await this.scan(at, { name: queue, settings }, until);
+      for (const record of records) found.set(record.offset, record);
+      next = end;
+    }
+    return found;
   }
 
   /**

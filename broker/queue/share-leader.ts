@@ -23,10 +23,18 @@ import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { StatePools } from '../cluster/state-pools.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
 import {
+  type BlockRules,
+  followsRules,
+  isSameRules,
+  offsetsToRescan,
+  reviseBlock,
+} from './core/scan-rules.ts';
+import {
   type DeliveryPolicy,
   type Instant,
   maxDying,
   SharePartition,
+  type StoredBlock,
 } from './core/share-partition.ts';
 import {
   type RestoredBlocks,
@@ -131,7 +139,7 @@ export class ShareLeader {
     this.ref = { topicId, topic, partition };
     const remoteEnd = () =>
       replica.reader.remote === undefined ? 0 : replica.reader.localStartOffset;
-    // After a change to `read_committed`, records of open transactions may already have been scanned.
+    // After a change to `read_committed`, a dead or listed record may be behind an open transaction.
     const readsUncommitted = (at: Offset) =>
       this.#queue.settings.readUncommitted || at >= replica.reader.lastStableOffset;
     this.source = new RecordSource(this.ref, {
@@ -147,7 +155,7 @@ export class ShareLeader {
     this.#replica = replica;
     this.#leadership = leadership;
     this.#options = options;
-    this.#session = new ShareSession(options.calls, this.id, signal);
+    this.#session = new ShareSession(options.calls, this.id, queue.settings, signal);
     this.#deadLetters = new DeadLetterWriter({ group: queue.name, topic, partition }, this.source, {
       metadata,
       log,
@@ -339,13 +347,18 @@ export class ShareLeader {
     this.#scheduleStep();
   }
 
-  /** Follows the queue's settings, and closes if the queue or this broker's leadership has ended. */
+  /**
+   * Follows the queue's settings. Closes if the queue or this broker's leadership has ended, or if the
+   * state has to be loaded again under other scan rules.
+   */
   refresh(): void {
     const queue = this.#options.metadata.image.queues.get(this.#queue.name);
     // Waiting workers must notice a resumed queue or a higher rate.
     if (queue !== this.#queue && !this.isClosed) this.#scheduleStep();
-    if (queue?.queueId === this.id.queueId) this.#queue = queue;
-    else this.close(new HighwaterError('UNKNOWN_QUEUE', `queue "${this.#queue.name}" was deleted`));
+    if (queue?.queueId !== this.id.queueId)
+      this.close(new HighwaterError('UNKNOWN_QUEUE', `queue "${this.#queue.name}" was deleted`));
+    else if (isSameRules(queue.settings, this.#queue.settings)) this.#queue = queue;
+    else this.close(new HighwaterError('LEADER_NOT_AVAILABLE', 'its settings have just changed'));
     if (this.#replica.leadership !== this.#leadership)
       this.close(new HighwaterError('NOT_LEADER', 'this broker no longer leads the partition'));
   }
@@ -369,7 +382,7 @@ export class ShareLeader {
     const scanOffset = offset(Math.min(stored.scanOffset, epochEnd?.offset ?? stored.scanOffset));
     const share = new SharePartition(scanOffset, this.#policy(), this.#now());
     const lane = schedulerOf(clock).background;
-    for await (const block of this.#session.blocks()) {
+    for await (const block of this.#currentBlocks(stored)) {
       share.restore(block, stored.startOffset);
       if (lane.mustYield(150)) await lane.yield();
     }
@@ -377,6 +390,34 @@ export class ShareLeader {
     this.#share = share;
     for (const wake of this.#waiters) wake();
     this.#scheduleStep();
+  }
+
+  /**
+   * Yields the stored blocks as the queue's settings now require them. Revised ones are stored a few
+   * at a time, so that an interrupted load does not start over.
+   */
+  async *#currentBlocks(stored: SharePosition): AsyncGenerator<StoredBlock> {
+    const revised: StoredBlock[] = [];
+    for await (const found of this.#session.blocks()) {
+      const block = followsRules(found, this.#queue.settings) ? found : await this.#revise(found);
+      if (block !== found && revised.push(block) === maxUnstoredBlocks)
+        await this.#session.write(revised.splice(0), stored);
+      yield block;
+    }
+    if (revised.length > 0) await this.#session.write(revised, stored);
+  }
+
+  async #revise(block: StoredBlock & BlockRules): Promise<StoredBlock> {
+    const { name, settings } = this.#queue;
+    const { reader, highWatermark } = this.#replica;
+    const offsets = offsetsToRescan(block, settings).filter(
+      (at) => at >= reader.logStartOffset && at < highWatermark,
+    );
+    const records = await this.source.rescan(offsets, name).catch((caught: unknown) => {
+      this.#onTaskFailed('scan', HighwaterError.from(caught));
+      throw caught;
+    });
+    return reviseBlock(block, settings, records);
   }
 
   /** Waits until a new leader can serve its whole log, opens the session, and returns where to continue. */
@@ -444,7 +485,7 @@ export class ShareLeader {
 
   #advance(share: SharePartition): void {
     share.advance(this.#now(), this.#policy());
-    share.setReadableFrom(this.source.readableFrom);
+    share.setReadable(this.source.readableFrom, this.#endOffset);
     const dropped = share.dropBelow(this.#replica.reader.logStartOffset);
     if (dropped !== undefined) this.#options.onDropped(this, dropped);
   }

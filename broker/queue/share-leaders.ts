@@ -36,7 +36,7 @@ const sweepIntervalMs = 1_000;
 /** A share partition is charged only once its coordinator has accepted it, so few may wait for that. */
 const maxLoadingPerOwner = 1_024;
 const taskFailures: Readonly<Record<ShareTask, string>> = {
-  scan: 'Cannot read new records for a queue; retrying.',
+  scan: 'Cannot read records for a queue; retrying.',
   age: "Cannot read a queue's oldest record; retrying.",
   bucket:
     'Cannot read records of a queue from remote storage; retrying. Local records are still delivered.',

@@ -13,6 +13,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { encodeStored } from '../../proto/model/primitives/stored.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
+import { type BlockRules, type ScanRules, toBlockRules } from './core/scan-rules.ts';
 import type { StoredBlock } from './core/share-partition.ts';
 import {
   type RestoredBlocks,
@@ -30,13 +31,16 @@ export class ShareSession {
   readonly #calls: BrokerCalls;
   readonly #queueId: string;
   readonly #signal: AbortSignal;
+  readonly #rules: BlockRules;
   readonly #identity: { readonly share: string; session: string };
   #sequence = 0;
   /** Resolves once every write so far is committed. */
   #written = Promise.resolve();
   #isFull = false;
 
-  constructor(calls: BrokerCalls, id: ShareId, signal: AbortSignal) {
+  /** Every block that the session writes must follow `rules`. */
+  constructor(calls: BrokerCalls, id: ShareId, rules: ScanRules, signal: AbortSignal) {
+    this.#rules = toBlockRules(rules);
     this.#calls = calls;
     this.#queueId = id.queueId;
     this.#signal = signal;
@@ -62,7 +66,7 @@ export class ShareSession {
   }
 
   /** Yields the stored blocks in ascending order. */
-  async *blocks(): AsyncGenerator<StoredBlock> {
+  async *blocks(): AsyncGenerator<StoredBlock & BlockRules> {
     for (let fromBlock = 0; ;) {
       const { blocks } = await this.#call(brokerMethods.readShare, {
         ...this.#identity,
@@ -84,7 +88,8 @@ export class ShareSession {
   write(changed: readonly StoredBlock[], position: SharePosition): Promise<void> {
     const rest = changed.map(({ block, runs }) => ({
       block,
-      value: encodeStored(ShareBlockValue, { runs }),
+      // An empty value deletes the block.
+      value: encodeStored(ShareBlockValue, runs.length === 0 ? { runs } : { runs, ...this.#rules }),
     }));
     const firstSequence = this.#sequence + 1;
     do {

@@ -118,6 +118,18 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     '',
     ...table(queueSettings),
     '',
+    '### Changing a queue',
+    '',
+    ...changesTable(queueSettings, 'What a change does to existing jobs'),
+    '',
+    'A change of `queue.order`, `queue.delays` or `share.isolation.level` reloads each partition, like a change of leader.',
+    "Highwater's workers keep their jobs, and those of Kafka's share consumers are delivered again. For the first two, the leader",
+    'reads the jobs that it tracks from the log again, and delivers none until it has. If the log or the bucket cannot',
+    'supply them, it logs `queue-task-failed`: repair the cause, or delete those records.',
+    '',
+    'Key order holds within a partition, so adding partitions to a topic in `queue.topics` is refused while a queue with key',
+    'order has unfinished jobs in it. Stop its producers until they know the new partitions.',
+    '',
     '## Dynamic broker settings',
     '',
     "Set these for one broker or for all, with `AlterBroker` or with Kafka's tools. They need no restart.",
@@ -172,6 +184,14 @@ function metricsDocument(): string {
     ...rows,
     '',
   ].join('\n');
+}
+
+function changesTable(rows: readonly SettingDefinition[], heading: string): string[] {
+  return [
+    `| Name | ${heading} |`,
+    '| --- | --- |',
+    ...rows.map(({ name, onChange }) => `| \`${name}\` | ${onChange} |`),
+  ];
 }
 
 function table(rows: readonly SettingDefinition[]): string[] {

@@ -30,12 +30,14 @@ import {
   type UnreadableReport,
 } from '../../coordinator/runtime/coordinator-runtime.ts';
 import type { QueueHolds } from '../../queue/queue-holds.ts';
+import type { QueueProgress } from '../../queue/queue-progress.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import { storageFindings } from '../../replication/storage-findings.ts';
 import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
 import { type ApiDependencies, checkClientName, scopeRequestId } from '../admission.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
+import { checkKeyOrderSurvives } from '../queue/added-partitions.ts';
 import {
   type ClientStream,
   nextTurn,
@@ -72,6 +74,7 @@ export interface AdminApiOptions extends ApiDependencies {
   readonly settings: readonly SettingDescription[];
   readonly coordinators: readonly AnyCoordinators[];
   readonly queueHolds?: Pick<QueueHolds, 'holdingQueues'>;
+  readonly progress: Pick<QueueProgress, 'describe'>;
   readonly backups: BackupService;
 }
 
@@ -165,6 +168,8 @@ export class AdminApi {
     if (kind === 'createTopic') this.#checkCreation(context, request as AdminChange<'createTopic'>);
     if (kind === 'deleteTopic')
       await this.#saveTail(context, request as AdminChange<'deleteTopic'>);
+    if (kind === 'addPartitions')
+      await checkKeyOrderSurvives(this.#options, context, request as AdminChange<'addPartitions'>);
     if (kind === 'alterUser')
       checkNotSuperUser(request as AdminChange<'alterUser'>, this.#options.settings);
     const config = newTopicSettings[kind]?.(request);

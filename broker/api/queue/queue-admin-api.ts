@@ -95,6 +95,14 @@ const routeSettings: readonly QueueSettingName[] = [
   'errors.deadletterqueue.topic.name',
 ];
 
+/** Whether a change is confirmed only once the leaders know of it, because they must stop delivering some jobs. */
+function mayHoldBackJobs({ set, reset, resetOthers }: AdminChange<'alterQueue'>): boolean {
+  const { paused, order, delays } = readQueueSettings(set);
+  const isolation: QueueSettingName = 'share.isolation.level';
+  const touchesIsolation = resetOthers === true || set.has(isolation) || reset.includes(isolation);
+  return paused || order === 'key' || delays || touchesIsolation;
+}
+
 /**
  * Administers queues. Any broker can create, alter and list them, because their settings are cluster
  * metadata. Operations that depend on a queue's workers go to its group coordinator.
@@ -144,8 +152,8 @@ export class QueueAdminApi {
     });
     if (!request.validateOnly && request.set.has('queue.topics'))
       await this.#initialize(context, request.name, before);
-    // Waits until the leaders know of a pause. One that cannot be reached learns of it with its metadata.
-    if (!request.validateOnly && readQueueSettings(request.set).paused)
+    // A leader that cannot be reached learns of the change with its metadata.
+    if (!request.validateOnly && mayHoldBackJobs(request))
       await this.#options.progress.describe(request.name, result.revision).catch(() => undefined);
     return result;
   }

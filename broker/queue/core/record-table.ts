@@ -26,7 +26,7 @@ export const Status = {
   staged: 7,
   /** Waits for its dead letter to be written. */
   dying: 8,
-  /** Due, but only in a bucket that cannot be read. */
+  /** Due, but only in a bucket that cannot be read, or behind an open transaction. */
   stranded: 9,
 } as const;
 export type Status = (typeof Status)[keyof typeof Status];

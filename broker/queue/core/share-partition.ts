@@ -13,7 +13,8 @@
  * Invariants:
  * 1. A record below the scan offset is finished unless it is in the table.
  * 2. A record has at most one holder.
- * 3. Of the records with one key hash, all but the first are blocked.
+ * 3. Of the records with one key hash, all but the first are blocked, or were delivered before key order
+ *    was turned on.
  * 4. A numbered delivery is stored before it is made, so the next leader knows who may reclaim it.
  */
 import {
@@ -54,7 +55,7 @@ export interface ScannedRecord {
 }
 
 /** Consecutive unfinished records with the same durable state. */
-interface StoredRun {
+export interface StoredRun {
   readonly index: number;
   count: number;
   readonly attempts: number;
@@ -69,6 +70,8 @@ interface StoredRun {
   /** That worker's member ID, unless it is the last one named in the block. */
   worker?: string | undefined;
   readonly producer?: ProducerIdentity | undefined;
+  /** The delivery was made before key order was turned on. */
+  readonly isOvertaking?: boolean | undefined;
 }
 
 export interface StoredBlock {
@@ -174,12 +177,17 @@ export class SharePartition {
   readonly #changedBlocks = new Set<number>();
   /** The latest records that were removed while a worker held them. */
   readonly #revoked = new Set<Offset>();
+  /** Records that were delivered before key order was turned on, and follow an unfinished one of their key. */
+  readonly #overtaking = new Set<Offset>();
+  /** The due times of records that were delivered before delays were turned on. A retry waits for them. */
+  readonly #missedDueMs = new Map<Offset, number>();
   #limiter: RateLimiter | undefined;
   #policy: DeliveryPolicy;
   #time: Instant;
   #scanOffset: Offset;
   #stackChars = 0;
   #readableFrom = 0;
+  #readableEnd = Number.POSITIVE_INFINITY;
   #nextDueMs = Number.POSITIVE_INFINITY;
   #nextExpiryMs = Number.POSITIVE_INFINITY;
 
@@ -273,19 +281,26 @@ export class SharePartition {
       this.#nextDueMs = this.#table.visitDue(time.wallMs, (row) => this.#schedule(row, 0));
   }
 
-  /** Sets aside the records below an offset, so that they do not hold up those that can be read. */
-  setReadableFrom(from: number): void {
-    if (from === this.#readableFrom) return;
+  /**
+   * Sets aside the records outside a range, so that they do not hold up those that can be read. Records
+   * at or above the last stable offset were scanned before the queue changed to `read_committed`.
+   */
+  setReadable(from: number, stableEnd: number): void {
+    const end = stableEnd < this.#scanOffset ? stableEnd : Number.POSITIVE_INFINITY;
+    if (from === this.#readableFrom && end === this.#readableEnd) return;
     this.#readableFrom = from;
+    this.#readableEnd = end;
     for (const status of [Status.ready, Status.suspect, Status.stranded])
       for (const row of this.#table.having(status))
-        if (row.offset < from !== (status === Status.stranded)) this.#schedule(row, 0);
+        if (this.#isReadable(row) === (status === Status.stranded)) this.#schedule(row, 0);
   }
 
-  /** A record that was set aside, and whose delivery or dead letter is due. */
+  /** A record below the readable range whose delivery or dead letter is due. */
   get strandedOffset(): Offset | undefined {
     if (this.#readableFrom === 0) return undefined;
-    const [row] = this.#table.having(Status.stranded);
+    const row = this.#table
+      .having(Status.stranded)
+      .find((each) => each.offset < this.#readableFrom);
     return row?.offset ?? this.#deadReasons.keys().find((at) => at < this.#readableFrom);
   }
 
@@ -561,10 +576,14 @@ export class SharePartition {
         row.abandonments = run.abandonments;
         row.suspectLimit = run.suspectLimit;
         this.#enqueue(row, run);
-        // A held record behind another of its key comes from an incomplete write, and was not delivered.
-        if (run.delivery !== 0 && row.status !== Status.blocked)
+        const followsAnother = row.status === Status.blocked;
+        // Any other held record behind another of its key comes from an incomplete write, and was not delivered.
+        if (run.delivery !== 0 && (!followsAnother || run.isOvertaking))
           this.#inherit(row, worker, run.delivery);
         if (run.producer !== undefined) this.#stage(row, run.producer);
+        if (row.holder !== 0 && run.dueMs > 0) this.#missedDueMs.set(row.offset, run.dueMs);
+        if (followsAnother && (row.holder !== 0 || run.deadReason !== undefined))
+          this.#overtaking.add(row.offset);
         if (run.deadReason !== undefined)
           this.#kill(row, { reason: run.deadReason, stack: run.deadStack });
       }
@@ -591,12 +610,13 @@ export class SharePartition {
     for (const row of this.#table.inBlock(block)) {
       const { status } = row;
       const delivery = this.#holders.deliveryOf(row);
-      const run = {
+      const isWaiting = status === Status.delayed || status === Status.blocked;
+      appendRun(runs, {
         index: row.offset % blockOffsets,
         count: 1,
         attempts: row.attempts - (status === Status.acquired ? 1 : 0),
         abandonments: row.abandonments,
-        dueMs: status === Status.delayed || status === Status.blocked ? row.timeMs : 0,
+        dueMs: isWaiting ? row.timeMs : (this.#missedDueMs.get(row.offset) ?? 0),
         keyHash: row.keyHash,
         deadReason: status === Status.dying ? this.#deadReasons.get(row.offset) : undefined,
         deadStack: status === Status.dying ? this.#deadStacks.get(row.offset) : undefined,
@@ -604,10 +624,8 @@ export class SharePartition {
         delivery: delivery?.number ?? 0,
         worker: delivery && String(this.#holders.of(row)?.name),
         producer: status === Status.staged ? this.#holders.of(row)?.producer : undefined,
-      };
-      const last = runs.at(-1);
-      if (last !== undefined && continuesRun(last, run)) last.count++;
-      else runs.push(run);
+        isOvertaking: this.#overtaking.has(row.offset) || undefined,
+      });
     }
     return runs;
   }
@@ -623,7 +641,7 @@ export class SharePartition {
     row.status = Status.blocked;
   }
 
-  /** Takes a blocked record out of its key's chain, so that finishing it unblocks nothing. */
+  /** Takes a record that follows another out of its key's chain, so that finishing it unblocks nothing. */
   #unlink(row: Row): void {
     const previous = this.#table.predecessorOf(row.offset);
     invariant(previous !== undefined, 'a blocked record follows another of its key');
@@ -646,16 +664,27 @@ export class SharePartition {
       this.#limiter = new RateLimiter(rateShare, this.#time.nowMs, this.#time.wallMs);
   }
 
-  #schedule(row: Row, dueMs: number): void {
+  #isReadable({ offset: at }: Row): boolean {
+    return at >= this.#readableFrom && at < this.#readableEnd;
+  }
+
+  #schedule(row: Row, wantedMs: number): void {
     if (this.#holders.deliveryOf(row) !== undefined) this.#markChanged(row.offset);
     this.#holders.release(row);
+    const dueMs = Math.max(wantedMs, this.#missedDueMs.get(row.offset) ?? 0);
+    this.#missedDueMs.delete(row.offset);
+    if (this.#overtaking.delete(row.offset)) {
+      row.timeMs = dueMs;
+      row.status = Status.blocked;
+      return;
+    }
     if (dueMs > this.#time.wallMs) {
       row.timeMs = dueMs;
       row.status = Status.delayed;
       this.#nextDueMs = Math.min(this.#nextDueMs, dueMs);
       return;
     }
-    if (row.offset < this.#readableFrom) {
+    if (!this.#isReadable(row)) {
       row.status = Status.stranded;
       return;
     }
@@ -828,12 +857,14 @@ export class SharePartition {
   #finish(row: Row): void {
     this.#holders.release(row);
     if (row.status === Status.dying) this.#forgetCause(row.offset);
+    this.#missedDueMs.delete(row.offset);
+    if (this.#overtaking.delete(row.offset)) this.#unlink(row);
     row.status = Status.finished;
     this.#markChanged(row.offset);
     if (row.keyHash === 0) return;
     const next = row.successor === 0 ? undefined : this.#table.find(row.successor);
     if (next === undefined) this.#lastOfKey.delete(row.keyHash);
-    else this.#schedule(next, next.timeMs);
+    else if (!this.#overtaking.delete(next.offset)) this.#schedule(next, next.timeMs);
   }
 
   #skipTo(end: Offset): void {
@@ -878,6 +909,13 @@ function abridge(runs: StoredRun[]): StoredRun[] {
   return runs;
 }
 
+/** Adds one record to the last run if it has the same state, and otherwise as a new run. */
+export function appendRun(runs: StoredRun[], record: StoredRun): void {
+  const last = runs.at(-1);
+  if (last !== undefined && continuesRun(last, record)) last.count++;
+  else runs.push(record);
+}
+
 function continuesRun(run: StoredRun, next: StoredRun): boolean {
   return (
     run.index + run.count === next.index &&
@@ -890,6 +928,7 @@ function continuesRun(run: StoredRun, next: StoredRun): boolean {
     run.suspectLimit === next.suspectLimit &&
     run.delivery === next.delivery &&
     run.worker === next.worker &&
-    run.producer === next.producer
+    run.producer === next.producer &&
+    run.isOvertaking === next.isOvertaking
   );
 }

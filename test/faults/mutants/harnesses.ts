@@ -52,6 +52,7 @@ import type * as Switches from '../../sim/scenarios/mirror-switches.ts';
 import type * as Mirrors from '../../sim/scenarios/mirrors.ts';
 import type * as Controls from '../../sim/scenarios/queue-controls.ts';
 import type * as Prefetch from '../../sim/scenarios/queue-prefetch.ts';
+import type * as QueueSettings from '../../sim/scenarios/queue-settings.ts';
 import type * as QueueStorage from '../../sim/scenarios/queue-storage.ts';
 import type * as Workers from '../../sim/scenarios/queue-workers.ts';
 import type * as Queues from '../../sim/scenarios/queue-workload.ts';
@@ -472,6 +473,14 @@ export const harnesses: readonly Harness[] = [
       module.simulateQueueWorkload(seed),
     ),
   },
+  scenarioHarness<typeof QueueSettings>('queue-settings', 'test/sim/scenarios/queue-settings.ts', [
+    (module) => module.expectBacklogInKeyOrder('nothing'),
+    (module) => module.expectHeldJobsJoinOrder('nothing'),
+    (module) => module.expectHeldJobsJoinOrder('a change of leader'),
+    (module) => module.expectBacklogDelayed('nothing'),
+    (module) => module.expectOpenTransactionHeldBack('commit'),
+    (module) => module.expectPartitionsWaitForBacklog(),
+  ]),
   scenarioHarness<typeof Controls>('queue-controls', 'test/sim/scenarios/queue-controls.ts', [
     (module) => module.expectPauseHolds(),
     (module) => module.expectRateHolds(),

@@ -117,7 +117,7 @@ export const queueStorageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/queue/share-leader.ts',
-        find: 'share.setReadableFrom(this.source.readableFrom);',
+        find: 'share.setReadable(this.source.readableFrom, this.#endOffset);',
         replace: '',
       },
     ],

@@ -128,6 +128,101 @@ export const queueMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'queue-settings/keep-session',
+    rule: 'settings-apply-to-waiting-jobs',
+    breaks: 'A leader carries on with the rows that it scanned under the old settings.',
+    patches: [
+      {
+        file: 'broker/queue/share-leader.ts',
+        find: 'isSameRules(queue.settings, this.#queue.settings)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'queue-settings/keep-key-hashes',
+    rule: 'settings-apply-to-waiting-jobs',
+    breaks: 'Key order does not apply to the records that were already scanned.',
+    patches: [
+      {
+        file: 'broker/queue/core/scan-rules.ts',
+        find: 'revised.keyHash = record.keyHash;',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'queue-settings/keep-due-times',
+    rule: 'settings-apply-to-waiting-jobs',
+    breaks: 'Delays do not apply to the records that were already scanned.',
+    patches: [
+      {
+        file: 'broker/queue/core/scan-rules.ts',
+        find: 'return Math.max(storedMs, headerMs);',
+        replace: 'return storedMs;',
+      },
+    ],
+  },
+  {
+    name: 'queue-settings/retry-overtakes',
+    rule: 'settings-apply-to-waiting-jobs',
+    breaks: 'A job that was running when key order was turned on is retried out of turn.',
+    patches: [
+      {
+        file,
+        find: 'if (this.#overtaking.delete(row.offset)) { row.timeMs',
+        replace: 'if (false) { row.timeMs',
+      },
+    ],
+  },
+  {
+    name: 'queue-settings/overtaker-unblocks-key',
+    rule: 'settings-apply-to-waiting-jobs',
+    breaks: 'Finishing a job that ran out of turn lets the next of its key overtake.',
+    patches: [
+      { file, find: 'if (this.#overtaking.delete(row.offset)) this.#unlink(row);', replace: '' },
+    ],
+  },
+  {
+    name: 'queue-settings/forget-overtaker',
+    rule: 'settings-apply-to-waiting-jobs',
+    breaks: 'A new leader takes a job that runs out of turn away from its worker.',
+    patches: [
+      { file, find: 'this.#overtaking.has(row.offset) || undefined', replace: 'undefined' },
+    ],
+  },
+  {
+    name: 'queue-settings/retry-early',
+    rule: 'settings-apply-to-waiting-jobs',
+    breaks: 'A job that was running when delays were turned on is retried before its time.',
+    patches: [
+      {
+        file,
+        find: 'Math.max(wantedMs, this.#missedDueMs.get(row.offset) ?? 0)',
+        replace: 'wantedMs',
+      },
+    ],
+  },
+  {
+    name: 'queue-settings/deliver-open-transaction',
+    rule: 'settings-apply-to-waiting-jobs',
+    breaks:
+      'A job that was scanned before the change to read_committed does not wait for its transaction.',
+    patches: [{ file, find: '&& at < this.#readableEnd', replace: '' }],
+  },
+  {
+    name: 'queue-settings/add-partitions',
+    rule: 'settings-apply-to-waiting-jobs',
+    breaks: 'A topic gets partitions while a queue with key order has jobs in it.',
+    patches: [
+      {
+        file: 'broker/api/queue/added-partitions.ts',
+        find: 'if (unfinished === undefined) continue;',
+        replace: 'continue;',
+      },
+    ],
+  },
+  {
     name: 'queue/ignore-key-order',
     rule: 'jobs-on-time-and-in-order',
     breaks: 'A record does not wait for the previous one of its key.',

@@ -150,11 +150,17 @@ export const SharePositionValue = {
 /** The value of a "block" record: the unfinished records among 256 offsets. */
 export interface ShareBlockValue {
   readonly runs: readonly ShareRunValue[];
+  /** Whether queue.order was key, and queue.delays was on, for these records. Version 0.2.0 ignores
+   * both fields and drops them, after which the records are read again. */
+  readonly hasKeyHashes?: boolean | undefined;
+  readonly hasDueTimes?: boolean | undefined;
 }
 
 export const ShareBlockValue = {
   write(message: ShareBlockValue, writer: Writer): Writer {
     for (const item of message.runs) ShareRunValue.write(item, writer.uint32(10).fork()).ldelim();
+    if (message.hasKeyHashes !== undefined) writer.uint32(16).bool(message.hasKeyHashes);
+    if (message.hasDueTimes !== undefined) writer.uint32(24).bool(message.hasDueTimes);
     return writer;
   },
   encode(message: ShareBlockValue): readonly Uint8Array[] {
@@ -162,15 +168,19 @@ export const ShareBlockValue = {
   },
   read(reader: Reader, end: number): ShareBlockValue {
     const runs_: ShareRunValue[] = [];
+    let hasKeyHashes_: boolean | undefined = undefined;
+    let hasDueTimes_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: checkListLimit(runs_.length, 'runs', 256); runs_.push(ShareRunValue.read(reader, beginNested(reader))); break;
+        case 16: hasKeyHashes_ = reader.bool(); break;
+        case 24: hasDueTimes_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { runs: runs_ };
+    return { runs: runs_, hasKeyHashes: hasKeyHashes_, hasDueTimes: hasDueTimes_ };
   },
   decode(bytes: Uint8Array): ShareBlockValue {
     return decodeMessage('ShareBlockValue', bytes, (reader) => ShareBlockValue.read(reader, reader.len));
@@ -201,6 +211,8 @@ export interface ShareRunValue {
   readonly suspectLimit: number;
   /** The stack trace for the dead letters. */
   readonly deadStack?: string | undefined;
+  /** `delivery` was made before key order was turned on, so an earlier record of its key may be unfinished. */
+  readonly isOvertaking?: boolean | undefined;
 }
 
 export const ShareRunValue = {
@@ -217,6 +229,7 @@ export const ShareRunValue = {
     if (message.delivery !== 0) writer.uint32(80).uint32(message.delivery);
     if (message.suspectLimit !== 0) writer.uint32(88).uint32(message.suspectLimit);
     if (message.deadStack !== undefined) writer.uint32(98).string(message.deadStack);
+    if (message.isOvertaking !== undefined) writer.uint32(104).bool(message.isOvertaking);
     return writer;
   },
   encode(message: ShareRunValue): readonly Uint8Array[] {
@@ -235,6 +248,7 @@ export const ShareRunValue = {
     let delivery_: number = 0;
     let suspectLimit_: number = 0;
     let deadStack_: string | undefined = undefined;
+    let isOvertaking_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -250,11 +264,12 @@ export const ShareRunValue = {
         case 80: delivery_ = reader.uint32(); break;
         case 88: suspectLimit_ = reader.uint32(); break;
         case 98: deadStack_ = countValue(reader.string()); break;
+        case 104: isOvertaking_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { index: index_, count: count_, attempts: attempts_, abandonments: abandonments_, dueMs: dueMs_, keyHash: keyHash_, deadReason: deadReason_, producer: producer_, worker: worker_, delivery: delivery_, suspectLimit: suspectLimit_, deadStack: deadStack_ };
+    return { index: index_, count: count_, attempts: attempts_, abandonments: abandonments_, dueMs: dueMs_, keyHash: keyHash_, deadReason: deadReason_, producer: producer_, worker: worker_, delivery: delivery_, suspectLimit: suspectLimit_, deadStack: deadStack_, isOvertaking: isOvertaking_ };
   },
   decode(bytes: Uint8Array): ShareRunValue {
     return decodeMessage('ShareRunValue', bytes, (reader) => ShareRunValue.read(reader, reader.len));
