@@ -6,7 +6,6 @@
  */
 import {
   deliveryService,
-  type LostDeliveries,
   type ReceivedPartition,
   type ReceivePartition,
   type ReceiveRequest,
@@ -28,6 +27,7 @@ import { isDenial, isTransient } from '../errors.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import { scanBatches } from '../reader/fetch-buffer.ts';
 import { ReadBatch, ReadRecord } from '../records/read-record.ts';
+import { addLostDelivery, type LostDelivery } from './core/lost-deliveries.ts';
 import type { Load, Prefetch, Supply } from './core/prefetch.ts';
 import { type Demand, planReceives, totalOf } from './core/receive-plan.ts';
 import type { WorkStreams } from './work-streams.ts';
@@ -66,6 +66,10 @@ interface Leader {
   failures: { readonly sinceMs: number; count: number } | undefined;
 }
 
+interface Losses extends ReceivePartition {
+  readonly failed: readonly LostDelivery[];
+}
+
 /** How long a leader waits for a record, and therefore how long closing an idle worker can take. */
 const longPollMs = 1_000;
 /** Added to the long poll's wait. Long enough to connect and make the call. */
@@ -73,8 +77,6 @@ const responseTimeoutMs = 10_000;
 const releaseTimeoutMs = 1_000;
 const maxResponseBytes = 1024 * 1024;
 const maxDeliveryNumber = 2 ** 32 - 1;
-/** The limit for one partition. Later failures of a series have rarely reached a leader. */
-const maxLostDeliveries = 8;
 const retryDelays = { minMs: 20, maxMs: 500 };
 
 export class Receiver {
@@ -87,7 +89,7 @@ export class Receiver {
   readonly #inFlight = new Set<Promise<void>>();
   readonly #stopWatching: () => void;
   /** By partition, the failed requests for which a leader may have acquired records. */
-  readonly #lost = new Map<string, LostDeliveries>();
+  readonly #lost = new Map<string, Losses>();
   /** The partitions that records have come from. They may have other leaders by now. */
   readonly #sources = new Map<string, ReceivePartition>();
   #assigned: readonly TopicPartitions[] = [];
@@ -201,7 +203,7 @@ export class Receiver {
     return plan;
   }
 
-  #lostAt({ partitions }: Leader): LostDeliveries[] {
+  #lostAt({ partitions }: Leader): Losses[] {
     if (this.#lost.size === 0) return [];
     return partitions.flatMap((each) => this.#lost.get(keyOf(each)) ?? []);
   }
@@ -268,40 +270,45 @@ export class Receiver {
   ): Promise<ReceiveResponse> {
     const { queue, memberId } = this.#context;
     const { address, partitions } = leader;
-    const lost = this.#lostAt(leader);
+    const reported = this.#lostAt(leader);
+    const lost = reported.map(({ failed, ...id }) => ({
+      ...id,
+      deliveries: failed.map(({ number }) => number),
+    }));
     try {
       const response = await this.#streams.receive(
         address,
         { ...limits, queue, memberId, partitions, maxBytes: maxResponseBytes, lost },
         limits.maxWaitMs + responseTimeoutMs,
       );
-      this.#noteOutcomes(response, limits.delivery, lost);
+      this.#noteOutcomes(response, limits.delivery, reported);
       return response;
     } catch (caught) {
-      for (const partition of partitions) this.#noteLost(partition, limits.delivery);
+      const mayHaveRecords = HighwaterError.from(caught).mayHaveBeenApplied;
+      for (const partition of partitions)
+        this.#noteLost(partition, { number: limits.delivery, mayHaveRecords });
       throw caught;
     }
   }
 
-  /** Notes what a response did for each partition, and forgets the losses that its leader now knows. */
+  /** Notes what a response did for each partition, and forgets the losses that its leader has stored. */
   #noteOutcomes(
     { partitions }: ReceiveResponse,
     delivery: number,
-    reported: readonly LostDeliveries[],
+    reported: readonly Losses[],
   ): void {
     for (const { topicId, partition, failure } of partitions) {
       const id = { topicId, partition };
       if (failure === undefined) this.#sources.set(keyOf(id), id);
-      else this.#noteLost(id, delivery);
+      else this.#noteLost(id, { number: delivery, mayHaveRecords: failure.maybeWritten });
     }
     for (const lost of reported)
       if (this.#lost.get(keyOf(lost)) === lost) this.#lost.delete(keyOf(lost));
   }
 
-  #noteLost(partition: ReceivePartition, delivery: number): void {
-    const earlier =
-      this.#lost.get(keyOf(partition))?.deliveries.slice(0, maxLostDeliveries - 1) ?? [];
-    this.#lost.set(keyOf(partition), { ...partition, deliveries: [...earlier, delivery] });
+  #noteLost(partition: ReceivePartition, delivery: LostDelivery): void {
+    const earlier = this.#lost.get(keyOf(partition))?.failed ?? [];
+    this.#lost.set(keyOf(partition), { ...partition, failed: addLostDelivery(earlier, delivery) });
   }
 
   async #onError(leader: Leader, error: HighwaterError): Promise<void> {

@@ -218,17 +218,20 @@ export class DelayedReceive {
   }
 
   #acquire(
-    { leader, content, failure }: Reservation,
+    { leader, offsets, content, failure }: Reservation,
     denial: Failure | undefined,
   ): ReceivedPartition | undefined {
     const { topicId, partition } = leader.id;
-    const refusal = denial ?? failure;
-    if (refusal !== undefined) return failedReceive(leader.id, refusal);
-    // The reservation is stored. The failure lets the worker tell the next leader that nothing arrived.
-    if (leader.isClosed)
+    const { shareLeaders } = this.#dependencies;
+    const refusal =
+      denial ??
+      failure ??
+      (leader.isClosed ? shareLeaders.explain(leader, leader.failure) : undefined);
+    // A numbered reservation may be stored. The worker must then tell the next leader that nothing arrived.
+    if (refusal !== undefined)
       return failedReceive(
         leader.id,
-        this.#dependencies.shareLeaders.explain(leader, leader.failure),
+        this.#limits.delivery && offsets.length > 0 ? { ...refusal, maybeWritten: true } : refusal,
       );
     if (content === undefined) return undefined;
     const acquired = leader.update((share) => {

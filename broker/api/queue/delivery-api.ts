@@ -11,7 +11,12 @@ import {
   type RefusedRange,
 } from '../../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { errorToFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
+import {
+  createFailure,
+  errorToFailure,
+  type Failure,
+  failureToError,
+} from '../../../proto/model/failure.ts';
 import { partitionKey, type TopicIdPartition } from '../../../proto/model/ids.ts';
 import { totalLength } from '../../../proto/model/primitives/buffer-retention.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
@@ -96,6 +101,7 @@ export class DeliveryApi {
     const { principal } = context;
     const queue =
       this.#authorize(request, context) ?? (await findQueue(this.#options, context, request.queue));
+    const confirmUndo = this.#undoLostDeliveries(queue, request, context);
     const quota = admission.quotas.fetch;
     const deadlineMs = Math.min(
       clock.now() + Math.min(request.maxWaitMs, maxFetchWaitMs),
@@ -114,12 +120,13 @@ export class DeliveryApi {
       prefetch: Math.max(0, Math.min(request.maxRecords, maxReceivedRecords) - neededOf(request)),
       waitMs: deadlineMs - clock.now(),
     };
-    const { partitions, hasSuspects } =
+    const { partitions: received, hasSuspects } =
       isWithinQuota && limited.maxRecords > 0
         ? await admission.statePools.whileWaiting(principal, request.partitions.length, () =>
             this.#receive(queue, limited, context),
           )
         : { partitions: [], hasSuspects: false };
+    const partitions = confirmUndo === undefined ? received : await confirmUndo(received);
     for (const { batches } of partitions) quota.charge(principal, totalLength(batches));
     const { lockMs, attempts, rate } = (
       this.#options.metadata.image.queues.get(queue.name) ?? queue
@@ -175,7 +182,6 @@ export class DeliveryApi {
       if (leader instanceof ShareLeader) opened.add(leader);
       else failed.push(failedReceive(partition, leader));
     }
-    undoLostDeliveries(opened, request);
     // A random first partition keeps a busy one from starving the rest.
     const leaders = [...opened];
     const rotated = leaders.splice(random.below(Math.max(1, leaders.length))).concat(leaders);
@@ -196,6 +202,49 @@ export class DeliveryApi {
     } finally {
       this.#receives.delete(receive);
     }
+  }
+
+  /**
+   * Frees the records of lost deliveries. The worker forgets a loss unless its partition fails, so the
+   * returned function adds a failure wherever the result is not stored (rule lost-deliveries-are-reported).
+   */
+  #undoLostDeliveries(
+    queue: QueueImage,
+    { memberId, partitions, lost = [] }: ReceiveRequest,
+    context: RequestContext,
+  ): ((received: readonly ReceivedPartition[]) => Promise<ReceivedPartition[]>) | undefined {
+    if (lost.length === 0) return undefined;
+    const byPartition = new Map(lost.map((each) => [keyOf(each), each.deliveries]));
+    const outcomes = new Map<TopicIdPartition, Promise<Failure | undefined>>();
+    for (const partition of partitions) {
+      const deliveries = byPartition.get(keyOf(partition));
+      if (deliveries === undefined) continue;
+      byPartition.delete(keyOf(partition));
+      const leader = this.#open(queue, partition, context);
+      // The response waits for a state write, as any delivery does, but not for a load.
+      outcomes.set(
+        partition,
+        Promise.resolve(leader instanceof ShareLeader ? stillLoading(queue) : leader),
+      );
+      if (!(leader instanceof ShareLeader)) continue;
+      const undo = async (): Promise<undefined> => {
+        leader.update((share) => share.undoDeliveries(memberId, deliveries));
+        await leader.commit();
+      };
+      const explain = (caught: unknown) => this.#options.shareLeaders.explain(leader, caught);
+      const start = () => void outcomes.set(partition, undo().catch(explain));
+      if (leader.share !== undefined) start();
+      else leader.loaded().then(start, () => undefined);
+    }
+    return async (received) => {
+      const answered = new Set(received.map(keyOf));
+      const all = [...received];
+      for (const [partition, outcome] of outcomes) {
+        const failure = answered.has(keyOf(partition)) ? undefined : await outcome;
+        if (failure !== undefined) all.push(failedReceive(partition, failure));
+      }
+      return all;
+    };
   }
 
   async #acknowledge(
@@ -248,23 +297,14 @@ export class DeliveryApi {
   }
 }
 
-/** Frees the records of lost deliveries. If a partition fails to load, their locks expire instead. */
-function undoLostDeliveries(
-  leaders: Iterable<ShareLeader>,
-  { memberId, lost = [] }: ReceiveRequest,
-): void {
-  if (lost.length === 0) return;
-  const byPartition = new Map(
-    lost.map((each) => [partitionKey(each.topicId, each.partition), each.deliveries]),
-  );
-  for (const leader of leaders) {
-    const deliveries = byPartition.get(partitionKey(leader.id.topicId, leader.id.partition));
-    if (deliveries === undefined) continue;
-    leader
-      .loaded()
-      .then(() => leader.update((share) => share.undoDeliveries(memberId, deliveries)))
-      .catch(() => undefined);
-  }
+function keyOf({ topicId, partition }: TopicIdPartition): string {
+  return partitionKey(topicId, partition);
+}
+
+function stillLoading({ name }: QueueImage): Failure {
+  return createFailure('LEADER_NOT_AVAILABLE', {
+    message: `queue "${name}" is still loading its state on this partition`,
+  });
 }
 
 function checkOffsetTotal({ partitions }: AcknowledgeRequest): void {

@@ -454,6 +454,8 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectPoisonDiesAlone(5),
     (module) => module.expectOneStart('a frozen leader', 20_000),
     (module) => module.expectOnlyHolderReclaims(),
+    (module) => module.expectLossOutlastsRefusals(),
+    (module) => module.expectLossOutlastsFailedLoad(),
   ]),
   scenarioHarness<typeof Prefetch>('queue-prefetch', 'test/sim/scenarios/queue-prefetch.ts', [
     (module) => module.expectGivenBack(1),

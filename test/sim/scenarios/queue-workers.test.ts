@@ -1,5 +1,7 @@
 import { describe, it } from 'vitest';
 import {
+  expectLossOutlastsFailedLoad,
+  expectLossOutlastsRefusals,
   expectLostDeliveryReturns,
   expectOneStart,
   expectOnlyHolderReclaims,
@@ -26,6 +28,12 @@ describe('a change of leader', () => {
     { tags: 'slow' },
     (attempts) => expectUnclaimedJobReturns(attempts),
   );
+});
+
+describe('a job whose delivery is lost in a crash', { tags: 'slow' }, () => {
+  it('runs promptly, however many other requests have failed', expectLossOutlastsRefusals);
+
+  it('runs promptly, although its leader could not load at first', expectLossOutlastsFailedLoad);
 });
 
 describe('a job', () => {

@@ -13,6 +13,7 @@ import {
   type QueueFixture,
 } from '../../client/queue/workers.ts';
 import { acknowledgementOf, RawWorker } from '../cluster/queues/raw-worker.ts';
+import type { SimNode } from '../cluster/sim-node.ts';
 
 const oneAttempt = { attempts: 1, lockMs: 30_000 };
 
@@ -137,6 +138,62 @@ export async function expectLostDeliveryReturns(): Promise<void> {
   q.cluster.rpc.release('host-1', 'w');
   await q.run(q.pause(1_000));
   deepStrictEqual(seen, ['running#1', 'lost#1']);
+}
+
+/** Kills a broker at the moment when it has delivered a job, so that the response never reaches worker `w`. */
+async function killInDelivery(q: QueueFixture, node: SimNode): Promise<void> {
+  const hasDelivered = () =>
+    node.running?.broker?.shareLeaders().some(({ share }) => share?.counters.delivered) === true;
+  ok(await q.cluster.world.time.runUntil(hasDelivered, 30_000), 'the job is delivered');
+  q.cluster.rpc.hold(`host-${node.id}`, 'w');
+  q.cluster.rpc.disconnect(`host-${node.id}`, 'w');
+  node.kill();
+  q.cluster.rpc.release(`host-${node.id}`, 'w');
+}
+
+async function expectPromptStart(q: QueueFixture, seen: readonly string[]): Promise<void> {
+  deepStrictEqual(seen, []);
+  await q.until(() => q.cluster.isFullyReplicated);
+  await q.run(q.pause(5_000));
+  deepStrictEqual(seen, ['lost#1'], 'rule lost-deliveries-are-reported: the job is still held');
+}
+
+/** A delivery is lost between two outages, each of which fails more requests than a worker can report. */
+export async function expectLossOutlastsRefusals(): Promise<void> {
+  const q = await startQueue(oneAttempt);
+  const [node] = q.cluster.brokers;
+  ok(node);
+  const seen: string[] = [];
+  void (await connectWorker(q, 'w')).client.queue('mail').run((job) => seen.push(label(job)));
+  await q.run(q.producer.send({ topic: 'jobs', value: 'lost', deliverAt: q.clock.wall() + 4_000 }));
+  await q.run(q.pause(2_000));
+  node.kill();
+  await q.run(q.pause(5_000));
+  node.start();
+  await killInDelivery(q, node);
+  await q.run(q.pause(2_000));
+  node.start();
+  await expectPromptStart(q, seen);
+}
+
+/** A lost delivery is reported to a leader that cannot load its state, because the coordinator is down. */
+export async function expectLossOutlastsFailedLoad(): Promise<void> {
+  const q = await startQueue({}, 3);
+  const { admin } = q.client;
+  const [leader, ...others] = q.cluster.brokers;
+  ok(leader);
+  await q.run(admin.createTopic({ name: 'single', assignment: [[leader.id]] }));
+  await q.run(admin.createQueue({ name: 'single', topics: ['single'], ...oneAttempt }));
+  const seen: string[] = [];
+  void (await connectWorker(q, 'w')).client.queue('single').run((job) => seen.push(label(job)));
+  await q.run(q.pause(2_000));
+  q.producer.send({ topic: 'single', value: 'lost' }).catch(() => undefined);
+  await killInDelivery(q, leader);
+  for (const node of others) node.kill();
+  leader.start();
+  await q.run(q.pause(12_000));
+  for (const node of others) node.start();
+  await expectPromptStart(q, seen);
 }
 
 /** Of 50 jobs in 12 partitions, only the one that kills workers dies, and the others run in parallel. */

@@ -168,7 +168,8 @@ export const ReceiveRequest = {
   },
 };
 
-/** The records of these deliveries become ready at once, and their attempts do not count. */
+/** The records of these deliveries become ready at once, and their attempts do not count. Report them until
+ * a response has no failure for the partition. If there are too many, keep those whose failure was `maybe_written`. */
 export interface LostDeliveries {
   /** Ignored unless the request receives from this partition. */
   readonly topicId: TopicId;

@@ -311,8 +311,32 @@ export const queueMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/api/queue/delivery-api.ts',
-        find: 'undoLostDeliveries(opened, request);',
-        replace: '',
+        find: 'share.undoDeliveries(memberId, deliveries)',
+        replace: 'share',
+      },
+    ],
+  },
+  {
+    name: 'queue/crowd-out-lost-delivery',
+    rule: 'lost-deliveries-are-reported',
+    breaks: 'Refused requests make a worker forget the one that had records.',
+    patches: [
+      {
+        file: 'client/queue/core/lost-deliveries.ts',
+        find: 'toSpliced(refused, 1)',
+        replace: 'slice(0, -1)',
+      },
+    ],
+  },
+  {
+    name: 'queue/confirm-undo-early',
+    rule: 'lost-deliveries-are-reported',
+    breaks: 'A leader that has not loaded its state lets a worker forget a lost delivery.',
+    patches: [
+      {
+        file: 'broker/api/queue/delivery-api.ts',
+        find: 'await confirmUndo(received)',
+        replace: 'received',
       },
     ],
   },
