@@ -5,7 +5,7 @@ import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
 import { controlMethods, type PeerMethod } from '../../proto/link/methods.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { NodeId } from '../../proto/model/ids.ts';
+import type { NodeId, TopicPartition } from '../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision } from '../../proto/model/offset.ts';
 import { type Clock, responseDeadline } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
@@ -123,6 +123,10 @@ export class ControllerClient implements ControllerGateway {
 
   reportDroppedRecords(report: DroppedRecordsReport): void {
     this.#report(controlMethods.reportDroppedRecords, { ...report, nodeId: this.#options.nodeId });
+  }
+
+  reportLostState(partition: TopicPartition): void {
+    this.#report(controlMethods.reportLostState, { ...partition, nodeId: this.#options.nodeId });
   }
 
   /** Adds an event to the journal if a controller can be reached. The broker's log has it either way. */

@@ -349,6 +349,7 @@ export class BrokerRole {
       watchImage: (listener) => this.metadata.watch(listener),
       createTopic: (topic) =>
         controller.createInternalTopic(runtime.resizeInternalTopic?.(topic) ?? topic),
+      reportLostState: (partition) => controller.reportLostState(partition),
     };
     this.#locks = createLockCoordinators({
       ...shared,

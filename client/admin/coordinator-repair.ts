@@ -8,13 +8,13 @@ import { rejectUnknownOptions, validateOptions, validatePartition } from '../val
 
 /** Options for {@link Admin.repairCoordinator}. */
 export interface RepairCoordinatorOptions extends RequestOptions {
-  /** Discards the unreadable records for good. By default they are only listed. */
+  /** Discards the unreadable or damaged records for good. By default they are only listed. */
   readonly acceptLoss?: boolean;
 }
 
 /** The result of {@link Admin.repairCoordinator}. */
 export interface CoordinatorRepair {
-  /** The number of unreadable records. 0 if the coordinator had loaded. */
+  /** The number of unreadable records and damaged ranges. 0 if the coordinator had loaded. */
   readonly count: number;
   /** The first 1,000: each one's offset in the internal topic, what it stored, and what is wrong with it. */
   readonly records: readonly {
@@ -22,6 +22,8 @@ export interface CoordinatorRepair {
     readonly subject: string;
     readonly reason: string;
   }[];
+  /** What discarding them does, in sentences: first in general, then for up to 1,000 partitions of queues. */
+  readonly consequences: readonly string[];
 }
 
 export async function repairCoordinator(
@@ -46,11 +48,12 @@ export async function repairCoordinator(
   const call = (acceptLoss: boolean) =>
     calls.call(adminService.repairCoordinator, { ...request, acceptLoss }, options, leaderAddress);
   // Listing first keeps the result if the response to the repair is lost.
-  const { count, records } = await call(false);
+  const { count, records, consequences } = await call(false);
   // The call after a repair is retried until the coordinator has loaded.
   for (let left = count; left > 0 && options.acceptLoss === true;) left = (await call(true)).count;
   return {
     count,
+    consequences,
     records: records.map((record) => ({ ...record, offset: BigInt(record.offset) })),
   };
 }

@@ -15,11 +15,13 @@ import type {
   RegisterBrokerResponse,
   ReportDroppedRecordsRequest,
   ReportHangingTransactionRequest,
+  ReportLostStateRequest,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { serveMethod } from '../../proto/link/calls.ts';
 import { controlMethods, type PeerMethod } from '../../proto/link/methods.ts';
 import type { LinkService } from '../../proto/link/requests.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { describeStateLoss } from '../../proto/model/cluster/coordinator-failure.ts';
 import { groupSubject } from '../../proto/model/cluster/event-subjects.ts';
 import { featureLevels } from '../../proto/model/cluster/feature-levels.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -95,6 +97,7 @@ export function createControlService(options: ControlServiceOptions): LinkServic
       brokerMethod(controlMethods.reportDroppedRecords, (request) =>
         recordDroppedRecords(options, request),
       ),
+      brokerMethod(controlMethods.reportLostState, (request) => recordLostState(options, request)),
       serveMethod(controlMethods.readEvents, (request, { timeoutMs }) =>
         readEvents(options, request, (count) => throttle.admit(count, timeoutMs)),
       ),
@@ -268,6 +271,18 @@ function recordDroppedRecords(
     subject: groupSubject(queue.slice(0, limits.maxClientIdBytes)),
     reason: `records were deleted before the queue had finished them (up to ${details.count})`,
     details,
+  });
+}
+
+function recordLostState(
+  options: ControlServiceOptions,
+  { topic, partition, nodeId }: ReportLostStateRequest,
+) {
+  return recordEvent(options, {
+    kind: 'coordinator-state-lost',
+    subject: `${topic.slice(0, limits.maxTopicNameBytes)}/${partition}`,
+    reason: describeStateLoss(topic) ?? 'its coordinator has lost state',
+    details: { nodeId },
   });
 }
 

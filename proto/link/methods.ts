@@ -55,6 +55,7 @@ export const controlMethods = defineMethods('control', {
     control.ReportDroppedRecordsRequest,
     control.ReportDroppedRecordsResponse,
   ],
+  reportLostState: [22, control.ReportLostStateRequest, control.ReportLostStateResponse],
 });
 
 /** One-way notices on `control` streams. */

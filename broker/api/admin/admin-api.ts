@@ -401,12 +401,10 @@ export class AdminApi {
         'INVALID_REQUEST',
         `topic ${JSON.stringify(request.topic)} has no coordinator; expected one of ${coordinators.map(({ topicName }) => topicName).join(', ')}`,
       );
-    const report = coordinator.listUnreadable(request.partition);
-    if (request.acceptLoss && report.count > 0)
-      await admission.audited(context, 'repairCoordinator', { ...request, ...report }, () =>
-        coordinator.repair(request.partition),
-      );
-    return report;
+    const { count, records, consequences, apply } = await coordinator.planRepair(request.partition);
+    if (request.acceptLoss && count > 0)
+      await admission.audited(context, 'repairCoordinator', { ...request, count, records }, apply);
+    return { count, records, consequences };
   }
 
   /** Confirms the quorum, then describes the cluster from metadata that is at least as recent. */

@@ -91,7 +91,7 @@ export interface GroupCoordinatorOptions extends CoordinatorOptions {
   readonly logger: Logger;
 }
 
-const groupStateMachine: StateMachine<Groups, GroupRecord> = {
+export const groupStateMachine: StateMachine<Groups, GroupRecord> = {
   initialState: () => new Map(),
   replay,
   chargeOf(groups, { group }) {

@@ -5,7 +5,8 @@ import {
   type CoordinatorRuntimeOptions,
   internalTopic,
 } from '../runtime/coordinator-runtime.ts';
-import { GroupCoordinator } from './group-coordinator.ts';
+import { compensateGroupLoss } from './core/lost-records.ts';
+import { GroupCoordinator, groupStateMachine } from './group-coordinator.ts';
 import { PatternMatcher } from './patterns.ts';
 import { findTopicChange } from './subscriptions.ts';
 
@@ -33,6 +34,14 @@ export function createGroupCoordinators(options: GroupCoordinatorsOptions): Grou
       topic,
       stateKind: 'groups',
       create: (base) => new GroupCoordinator({ ...base, image, patterns, logger, busyBytes }),
+      correctSalvage(salvage) {
+        // Any group may have lost a member, on which the assignments of the others depend.
+        const groups = salvage.stateOf(groupStateMachine);
+        for (const group of groups.keys())
+          for (const record of compensateGroupLoss(groups, { kind: 'head-removed', group }))
+            salvage.correct(groupStateMachine.encode(record));
+        return [];
+      },
       onTopicsChanged(before) {
         const change = findTopicChange(before, image());
         if (change === undefined) return;

@@ -1,6 +1,6 @@
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import type { LeaderEpoch } from '../../../proto/model/offset.ts';
+import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import { type Steps } from '../../../proto/model/primitives/steps.ts';
 import { nextBatch, readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
@@ -36,6 +36,12 @@ export interface CoordinatorLog {
    * clients.
    */
   append(batch: Buffer, done: (failure: ErrorCode | undefined) => void): void;
+}
+
+/** The offsets from `from` up to, but not including, `to`. */
+export interface OffsetRange {
+  readonly from: Offset;
+  readonly to: Offset;
 }
 
 /** Temporary conditions that can clear without a leader change. */
@@ -77,14 +83,24 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
     return !this.#replica.log.capacity.hasSpaceFor(probeBytes);
   }
 
-  async load(onRecord: (record: RecordCursor) => void): Promise<void> {
+  /** Leaves out the `skipped` ranges, which must be in ascending order. */
+  async load(
+    onRecord: (record: RecordCursor) => void,
+    skipped: readonly OffsetRange[] = [],
+  ): Promise<void> {
     const end = this.#replica.log.logEndOffset;
     const lane = schedulerOf(this.#clock).background;
     await this.#waitUntilCommitted();
     for (let next = this.#replica.log.logStartOffset; this.isLeader && next < end;) {
-      const range = { from: next, maxBytes: loadSliceBytes, upTo: end };
+      const gap = skipped.find(({ to }) => to > next);
+      if (gap !== undefined && gap.from <= next) {
+        next = gap.to;
+        continue;
+      }
+      const range = { from: next, maxBytes: loadSliceBytes, upTo: gap?.from ?? end };
       const { buffers, endOffset } = await this.#replica.reader.read(range);
-      if (buffers.length === 0) break;
+      if (buffers.length === 0 && gap === undefined) break;
+      invariant(buffers.length > 0, 'a damaged range begins where a batch ends');
       beginActivity('coordinator-load');
       for (const buffer of buffers) await runSteps(lane, readRecords(buffer, onRecord));
       next = endOffset;

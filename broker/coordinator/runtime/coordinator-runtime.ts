@@ -13,9 +13,16 @@ import {
 import {
   type CoordinatorFailure,
   describeCoordinatorFailure,
+  describeStateLoss,
 } from '../../../proto/model/cluster/coordinator-failure.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { type NodeId, type PartitionNumber, partitionNumber } from '../../../proto/model/ids.ts';
+import {
+  type NodeId,
+  type PartitionNumber,
+  partitionNumber,
+  type TopicPartition,
+} from '../../../proto/model/ids.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
 import type { StateKind } from '../../../proto/model/limits/client-state.ts';
 import { limits } from '../../../proto/model/limits/limits.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
@@ -31,10 +38,14 @@ import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { addressDetails, viaListener } from '../../cluster/broker-addresses.ts';
 import type { StatePools } from '../../cluster/state-pools.ts';
 import type { Partition } from '../../replication/partition.ts';
+import type { BatchRepairs } from '../../replication/repair/batch-repairs.ts';
 import type { ReplicaManager } from '../../replication/replica-manager.ts';
+import { describeOffsets } from '../../storage/core/damaged-ranges.ts';
 import { logName } from '../../storage/log-key.ts';
 import { type Coordinator, type CoordinatorOptions, coordinatorLoading } from './coordinator.ts';
 import { PartitionCoordinatorLog } from './coordinator-log.ts';
+import { whyNotSkip } from './core/skipping.ts';
+import { Salvage } from './salvage.ts';
 import { type UnreadableRecord } from './unreadable-records.ts';
 
 /** What every runtime needs from its broker. */
@@ -48,9 +59,15 @@ export interface CoordinatorRuntimeOptions {
   /** Calls `listener` after each metadata change. Returns a function that unsubscribes. */
   readonly watchImage: (listener: () => void) => () => void;
   /** Undefined until the broker has replayed the metadata up to its own registration. */
-  readonly replicas: () => Pick<ReplicaManager, 'find' | 'settled'> | undefined;
+  readonly replicas: () =>
+    | (Pick<ReplicaManager, 'find' | 'settled'> & {
+        readonly batchRepairs: Pick<BatchRepairs, 'unrepaired'>;
+      })
+    | undefined;
   /** Asks the controller to create a topic with the default replication factor. */
   readonly createTopic: (topic: InternalTopic) => Promise<unknown>;
+  /** Adds an event to the journal, if a controller can be reached. */
+  readonly reportLostState: (partition: TopicPartition) => void;
 }
 
 /** The part that differs between kinds of coordinator. */
@@ -58,6 +75,8 @@ export interface CoordinatorDefinition<Kind> {
   readonly topic: InternalTopic;
   readonly stateKind: StateKind;
   create(options: CoordinatorOptions, partition: PartitionNumber): Kind;
+  /** Makes the intact records of a damaged log safe to continue from. Returns what that means for clients. */
+  correctSalvage?(salvage: Salvage, partition: PartitionNumber): Iterable<string>;
   /** Called after a topic, partition or ACL has changed, with the previous image. */
   onTopicsChanged?(before: MetadataImage): void;
   /** Called after the `onTimer` of every coordinator. */
@@ -78,17 +97,24 @@ export interface CoordinatorAddress {
   readonly port: number;
 }
 
-/** The records that keep a coordinator from loading. */
+/** The unreadable records or damaged ranges that keep a coordinator from loading. */
 export interface UnreadableReport {
   readonly count: number;
   /** The first `maxListedRecords`. */
   readonly records: readonly UnreadableRecord[];
+  /** What discarding them does, in sentences. */
+  readonly consequences: readonly string[];
+}
+
+interface RepairPlan extends UnreadableReport {
+  /** Discards them, and starts to load the coordinator again. */
+  readonly apply: () => Promise<void>;
 }
 
 /** The coordinators of any one kind, as operators see it. */
 export type AnyCoordinators = Pick<
   CoordinatorRuntime<never>,
-  'topicName' | 'failures' | 'listUnreadable' | 'repair'
+  'topicName' | 'failures' | 'planRepair'
 >;
 
 const maxListedRecords = 1_000;
@@ -97,6 +123,8 @@ const reloadDelayMs = 200;
 /** How long a request waits for a loading coordinator. Its client then retries, so a slow load fails nothing. */
 const maxLoadWaitMs = 2_000;
 const loadPollMs = 10;
+/** How long a repair waits for the broker to examine the damage that a load has just met, which starts within 5 s. */
+const maxSurveyWaitMs = 10_000;
 /** How long `find` waits for a newly created internal topic to appear in the metadata. */
 const topicCreationTimeoutMs = 8_000;
 
@@ -128,6 +156,8 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
   /** Why the latest load of a coordinator failed. It stays set while the load is retried. */
   readonly #failures = new Map<Partition, CoordinatorFailure>();
   readonly #watched = new Set<Partition>();
+  /** The logs that a repair is changing. Their coordinators are loaded when it ends. */
+  readonly #repairing = new Set<Partition>();
   /** Corruption persists, and the load is retried several times a second. */
   readonly #logOnce: RateLimitedLogger;
   readonly #unwatchImage: () => void;
@@ -257,30 +287,26 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
     return [...this.#failures.values()];
   }
 
-  /** Lists what `repair` would discard. Throws unless the coordinator has loaded, or can be repaired. */
-  listUnreadable(partition: PartitionNumber): UnreadableReport {
+  /** Finds out what keeps a coordinator from loading. Throws unless it has loaded, or can be repaired. */
+  async planRepair(partition: PartitionNumber): Promise<RepairPlan> {
     this.#checkRegistered();
-    if (this.#topic()?.partitions.has(partition) !== true)
-      throw new HighwaterError('INVALID_REQUEST', `${this.topicName}/${partition} does not exist`);
-    const { unreadable, isReady } = this.at(partition, `${this.topicName}/${partition}`);
-    if (isReady) return { count: 0, records: [] };
-    if (unreadable !== undefined)
-      return { count: unreadable.count, records: unreadable.list(maxListedRecords) };
-    const failure = this.failures().find((failed) => failed.partition === partition);
-    if (failure === undefined) throw coordinatorLoading();
-    throw new HighwaterError(
-      'INVALID_REQUEST',
-      `discarding records cannot repair ${this.topicName}/${partition}. ${failure.reason}`,
-    );
-  }
-
-  /** Discards the records that keep a coordinator from loading, and starts to load it again. */
-  async repair(partition: PartitionNumber): Promise<void> {
-    for (const [replica, { coordinator }] of [...this.#running]) {
-      if (replica.partition !== partition || coordinator.unreadable === undefined) continue;
-      this.#failures.delete(replica);
-      await coordinator.discardUnreadable().finally(() => this.#reload(replica, coordinator));
-    }
+    const name = `${this.topicName}/${partition}`;
+    const topic = this.#topic();
+    if (topic?.partitions.has(partition) !== true)
+      throw new HighwaterError('INVALID_REQUEST', `${name} does not exist`);
+    const coordinator = this.at(partition, name);
+    const { unreadable, isReady } = coordinator;
+    if (isReady) return { count: 0, records: [], consequences: [], apply: () => Promise.resolve() };
+    const replica = this.#options.replicas()?.find(topic.topicId, partition);
+    invariant(replica !== undefined, 'a coordinator runs on a replica');
+    if (this.#repairing.has(replica)) throw coordinatorLoading();
+    if (unreadable === undefined) return this.#planSalvage(replica);
+    return {
+      count: unreadable.count,
+      records: unreadable.list(maxListedRecords),
+      consequences: this.#consequences([]),
+      apply: this.#repairOf(replica, () => coordinator.discardUnreadable()),
+    };
   }
 
   close(): void {
@@ -288,6 +314,90 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
     this.#unwatchImage();
     for (const { coordinator } of this.#running.values()) coordinator.close();
     this.#running.clear();
+  }
+
+  /** Only ranges that every replica is known to have lost may be skipped (rule skip-only-lost-state). */
+  async #planSalvage(replica: Partition): Promise<RepairPlan> {
+    const { clock, agreedTime, replicas } = this.#options;
+    const { topicId, partition } = replica;
+    const name = `${this.topicName}/${partition}`;
+    const findLost = () =>
+      (replicas()?.batchRepairs.unrepaired() ?? []).filter(
+        (range) => range.topicId === topicId && range.partition === partition,
+      );
+    await waitUntil(() => !this.#failures.has(replica) || findLost().length > 0, {
+      clock,
+      deadlineMs: clock.now() + maxSurveyWaitMs,
+      pollMs: loadPollMs,
+    });
+    const { leadership, logEndOffset } = replica;
+    const failure = this.#failures.get(replica);
+    if (failure === undefined || leadership === undefined) throw coordinatorLoading();
+    const lost = findLost();
+    const refusal = whyNotSkip(lost, leadership.epochStart);
+    if (refusal !== undefined)
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        `discarding records cannot repair ${name} now, because ${refusal}. ${failure.reason}`,
+      );
+    const log = new PartitionCoordinatorLog(replica, leadership.epoch, clock);
+    const salvage = new Salvage(lost, agreedTime());
+    const apply = this.#repairOf(replica, async () => {
+      // A load that is under way must not start to serve.
+      this.#running.get(replica)?.coordinator.close();
+      await salvage.appendTo(log);
+      await replica.retention.deleteRecords(logEndOffset);
+    });
+    await log.load((record) => salvage.add(record), lost);
+    const details = this.#definition.correctSalvage?.(salvage, partition) ?? [];
+    return {
+      count: lost.length,
+      records: lost.slice(0, maxListedRecords).map((range) => ({
+        offset: range.from,
+        subject: `whatever was stored at ${describeOffsets(range)}`,
+        reason: 'it is damaged, and no replica has an intact copy',
+      })),
+      consequences: this.#consequences(details),
+      apply,
+    };
+  }
+
+  #consequences(details: Iterable<string>): string[] {
+    const general = describeStateLoss(this.topicName) ?? [];
+    return [general, ...Iterator.from(details).take(maxListedRecords)].flat();
+  }
+
+  /**
+   * Returns a function that changes the log, and then loads it again. It refuses to if the failure that it
+   * was planned for has ended, because it would overwrite what has been decided since.
+   */
+  #repairOf(replica: Partition, change: () => Promise<void>): () => Promise<void> {
+    const { leadership, logEndOffset } = replica;
+    return async () => {
+      const isOutdated = replica.leadership !== leadership || replica.logEndOffset !== logEndOffset;
+      if (isOutdated || !this.#failures.has(replica) || this.#repairing.has(replica))
+        throw coordinatorLoading();
+      this.#repairing.add(replica);
+      try {
+        await change();
+        this.#reportLostState(replica);
+      } finally {
+        this.#repairing.delete(replica);
+        this.#failures.delete(replica);
+        const current = this.#running.get(replica);
+        if (current !== undefined) this.#reload(replica, current.coordinator);
+      }
+    };
+  }
+
+  #reportLostState({ partition }: Partition): void {
+    const lost = { topic: this.topicName, partition };
+    this.#options.logger.warn(
+      'coordinator-state-lost',
+      `${lost.topic}/${partition} continues without some of its records. ${describeStateLoss(lost.topic) ?? ''}`,
+      lost,
+    );
+    this.#options.reportLostState(lost);
   }
 
   #topic(): TopicImage | undefined {
@@ -432,6 +542,8 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
         if (!coordinator.isReady) return;
         this.#failures.delete(replica);
         this.#logOnce.reset(logName(replica));
+        if (this.#topic()?.partitions.get(replica.partition)?.uncleanEpoch === epoch)
+          this.#reportLostState(replica);
         const fields = { topic: this.#definition.topic.name, partition: replica.partition, epoch };
         logger.info(
           'coordinator-loaded',
@@ -459,7 +571,8 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
     this.#unload(coordinator);
     this.#reconcile(replica);
     const current = this.#running.get(replica);
-    if (current?.coordinator === coordinator) this.#load(replica, current.epoch);
+    if (current?.coordinator === coordinator && !this.#repairing.has(replica))
+      this.#load(replica, current.epoch);
   }
 
   #logWriteFailure({ partition }: Partition, { code, message }: HighwaterError): void {
@@ -477,16 +590,18 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
 
   #reportLoadError(replica: Partition, { code, message }: HighwaterError): void {
     if (code === 'NOT_COORDINATOR') return;
-    const elect = `highwater cluster elect ${this.topicName}/${replica.partition}`;
     if (code !== 'CORRUPT_LOG') {
       const reason = `It failed with ${code}, and keeps trying. If this lasts, drain or restart the broker.`;
       return this.#report('coordinator-load-failed', replica, reason, message);
     }
     const name = logName(replica);
+    const partition = `${this.topicName}/${replica.partition}`;
     const reason =
-      'Its log is corrupt, so it is unavailable until another replica leads. ' +
-      `If there is no other replica, discard its contents: stop the node, move logs/${name} to quarantine/${name}-damaged ` +
-      `in the data directory, start the node, and run "${elect} --unclean".`;
+      'Its log is corrupt. Start any other replica that is down, so that it can supply the damaged records. ' +
+      `If none has them, run "highwater cluster repair-coordinator ${partition}", which shows what skipping them would cost. ` +
+      `Only if that cannot help, discard the whole partition: stop the node, move logs/${name} to quarantine/${name}-damaged ` +
+      `in the data directory, start the node, and run "highwater cluster elect ${partition} --unclean". ` +
+      (describeStateLoss(this.topicName) ?? '');
     this.#report('coordinator-log-corrupt', replica, reason, message);
   }
 

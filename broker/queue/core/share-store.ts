@@ -51,17 +51,31 @@ export interface EncodedBlock {
   readonly value: Buffer;
 }
 
+/** Says that a queue's progress may have been lost: see `lost-progress.ts`. */
+interface QueueLoss {
+  /** The queue's topics at the time. */
+  readonly topics: readonly string[];
+  /** The topics whose progress an operator has deleted since. */
+  readonly resetTopicIds: readonly string[];
+}
+
 export type QueueRecord =
   | { readonly kind: 'head'; readonly share: string; readonly head: ShareHead | undefined }
   | ({ readonly kind: 'block'; readonly share: string } & EncodedBlock)
+  | { readonly kind: 'loss'; readonly queueId: string; readonly loss: QueueLoss | undefined }
+  | { readonly kind: 'election'; readonly uncleanEpoch: number }
   | { readonly kind: 'no-op' };
 
-/** All maps are keyed by `shareKey`. */
+/** All maps but `losses` are keyed by `shareKey`. */
 export interface ShareStore {
   readonly heads: Map<string, ShareHead>;
   readonly blocks: Map<string, Map<number, Buffer>>;
   /** What the blocks are charged. */
   readonly blockBytes: Map<string, number>;
+  /** By queue ID. */
+  readonly losses: Map<string, QueueLoss>;
+  /** The latest unclean election that `losses` accounts for, or 0. */
+  uncleanEpoch: number;
 }
 
 interface SessionRequest {
@@ -72,7 +86,7 @@ interface SessionRequest {
 
 const maxPageBlocks = 1_000;
 const targetPageBytes = 512 * 1024;
-const beginning: SharePosition = {
+export const beginning: SharePosition = {
   startOffset: offset(0),
   scanOffset: offset(0),
   scanEpoch: leaderEpoch(0),
@@ -124,6 +138,15 @@ export function shareCharge(store: ShareStore, share: string): StateCharge | und
 
 export function replayQueueRecord(store: ShareStore, record: QueueRecord): void {
   if (record.kind === 'no-op') return;
+  if (record.kind === 'election') {
+    store.uncleanEpoch = record.uncleanEpoch;
+    return;
+  }
+  if (record.kind === 'loss') {
+    if (record.loss === undefined) store.losses.delete(record.queueId);
+    else store.losses.set(record.queueId, record.loss);
+    return;
+  }
   const { share } = record;
   if (record.kind === 'head') {
     if (record.head === undefined) store.heads.delete(share);

@@ -38,6 +38,7 @@ export const eventKinds = [
   'features-finalized',
   'transaction-resolved',
   'queue-records-dropped',
+  'coordinator-state-lost',
 ] as const;
 
 export type EventKind = (typeof eventKinds)[number];

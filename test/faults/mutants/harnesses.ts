@@ -47,6 +47,7 @@ import type * as IdleIds from '../../sim/scenarios/idle-transactional-ids.ts';
 import type * as Sequences from '../../sim/scenarios/kafka-sequences.ts';
 import type * as KnownDamage from '../../sim/scenarios/known-damage.ts';
 import type * as Locks from '../../sim/scenarios/lock-contention.ts';
+import type * as LostState from '../../sim/scenarios/lost-coordinator-state.ts';
 import type * as LostLogs from '../../sim/scenarios/lost-logs.ts';
 import type * as Switches from '../../sim/scenarios/mirror-switches.ts';
 import type * as Mirrors from '../../sim/scenarios/mirrors.ts';
@@ -482,6 +483,12 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectBacklogDelayed('nothing'),
     (module) => module.expectOpenTransactionHeldBack('commit'),
     (module) => module.expectPartitionsWaitForBacklog(),
+  ]),
+  scenarioHarness<typeof LostState>('lost-state', 'test/sim/scenarios/lost-coordinator-state.ts', [
+    (module) => module.expectDiscardedQueueRestarts(),
+    (module) => module.expectRepairSkipsNoJob('every state'),
+    (module) => module.expectStaleBlockSkipsNoJob(),
+    (module) => module.expectRepairWaitsForReplica(),
   ]),
   scenarioHarness<typeof Controls>('queue-controls', 'test/sim/scenarios/queue-controls.ts', [
     (module) => module.expectPauseHolds(),

@@ -5,6 +5,7 @@ import type { LossPreviewInfo } from '../../../client/admin/cluster-admin.ts';
 import type { PartitionInfo, TopicInfo } from '../../../client/admin/topic-admin.ts';
 import type { Client } from '../../../client/client.ts';
 import { isSystemTopic } from '../../../proto/metadata/topic-name.ts';
+import { describeStateLoss } from '../../../proto/model/cluster/coordinator-failure.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicPartition } from '../../../proto/model/ids.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
@@ -139,6 +140,8 @@ function checkElection(
     throw new UsageError(
       `node ${wanted} has no replica of ${topic}/${partition}; the replicas are on ${replicas.join(', ')}`,
     );
+  if (leader === undefined && (context.has('dry-run') || context.has('unclean')))
+    warnAboutLostState(context.output, topic);
   if (context.has('dry-run')) return;
   if (leader === undefined && !context.has('unclean'))
     context.output.note(
@@ -146,6 +149,13 @@ function checkElection(
     );
   if (leader !== undefined && wanted !== undefined && !isr.includes(wanted))
     context.output.note(`node ${wanted} is not in the ISR; waiting for it to catch up`);
+}
+
+/** Says what an unclean election means for the clients of an internal topic. */
+function warnAboutLostState(output: Output, topic: string): void {
+  const consequence = describeStateLoss(topic);
+  if (consequence !== undefined)
+    output.note(`An unclean election can lose records of ${topic}. ${consequence}`);
 }
 
 /** Prints the result of an election. No candidates means that there already was a leader. */
@@ -269,6 +279,7 @@ function electLeaderless(context: CommandContext): Promise<number> {
     const attempts: Attempt[] = [];
     try {
       for (const { name: topic } of topics) {
+        warnAboutLostState(output, topic);
         output.status(`electing leaders for ${topic}`);
         attempts.push(...(await electInTopic(client, topic, lostNodes, context)));
       }

@@ -9,7 +9,8 @@ export const clusterRepairCoordinatorCommand: Command = {
   options: [
     {
       name: 'accept-loss',
-      description: 'Discard the unreadable records for good. Without this, they are only listed.',
+      description:
+        'Discard the unreadable or damaged records for good. Without this, they are only listed.',
     },
     ...clusterOptions,
   ],
@@ -22,7 +23,7 @@ export const clusterRepairCoordinatorCommand: Command = {
     const [name = ''] = context.positionals;
     const target = partitionArgument(context);
     const acceptLoss = context.has('accept-loss');
-    const { records, count } = await withClient(context, ({ admin }) =>
+    const { records, count, consequences } = await withClient(context, ({ admin }) =>
       admin.repairCoordinator(target, { acceptLoss, signal }),
     );
     if (count === 0) {
@@ -33,11 +34,12 @@ export const clusterRepairCoordinatorCommand: Command = {
       ['offset', 'subject', 'reason'],
       records.map((record) => ({ ...record })),
     );
-    const found = `${count} unreadable ${count === 1 ? 'record' : 'records'}`;
+    for (const sentence of consequences) output.note(sentence);
+    const found = `${count} unreadable ${count === 1 ? 'record or range' : 'records or ranges'}`;
     output.note(
       acceptLoss
         ? `Discarded ${found}. The coordinator of ${name} has loaded.`
-        : `${name} has ${found}. If this broker was downgraded, upgrade it again. Otherwise, run again with --accept-loss.`,
+        : `${name} has ${found}. Nothing has been changed. If this broker was downgraded, upgrade it again. Otherwise, run again with --accept-loss.`,
     );
     return acceptLoss ? exitCodes.ok : exitCodes.checkFailed;
   },

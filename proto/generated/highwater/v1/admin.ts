@@ -1641,16 +1641,19 @@ export const RepairCoordinatorRequest = {
 };
 
 export interface RepairCoordinatorResponse {
-  /** The number of unreadable records before this call. 0 if the coordinator has loaded. */
+  /** The number of unreadable records and damaged ranges before this call. 0 if the coordinator has loaded. */
   readonly count: number;
   /** The first 1,000. */
   readonly records: readonly UnreadableRecord[];
+  /** What discarding them does, in sentences: first in general, then for up to 1,000 partitions of queues. */
+  readonly consequences: readonly string[];
 }
 
 export const RepairCoordinatorResponse = {
   write(message: RepairCoordinatorResponse, writer: Writer): Writer {
     if (message.count !== 0) writer.uint32(8).uint32(message.count);
     for (const item of message.records) UnreadableRecord.write(item, writer.uint32(18).fork()).ldelim();
+    for (const item of message.consequences) writer.uint32(26).string(item);
     return writer;
   },
   encode(message: RepairCoordinatorResponse): readonly Uint8Array[] {
@@ -1659,16 +1662,18 @@ export const RepairCoordinatorResponse = {
   read(reader: Reader, end: number): RepairCoordinatorResponse {
     let count_: number = 0;
     const records_: UnreadableRecord[] = [];
+    const consequences_: string[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: count_ = reader.uint32(); break;
         case 18: checkListLimit(records_.length, 'records'); records_.push(UnreadableRecord.read(reader, beginNested(reader))); break;
+        case 26: checkListLimit(consequences_.length, 'consequences'); consequences_.push(countValue(readName(reader, 'consequences'))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { count: count_, records: records_ };
+    return { count: count_, records: records_, consequences: consequences_ };
   },
   decode(bytes: Uint8Array): RepairCoordinatorResponse {
     return decodeMessage('RepairCoordinatorResponse', bytes, (reader) => RepairCoordinatorResponse.read(reader, reader.len));

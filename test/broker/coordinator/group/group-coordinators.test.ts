@@ -46,6 +46,7 @@ function createCoordinator(table: ReplicaManager | undefined, image = emptyImage
       watching.add(callback);
       return () => watching.delete(callback);
     },
+    reportLostState: () => undefined,
     createTopic: () => Promise.resolve(void calls.created++),
     offsetsRetentionMs: -1,
     expiryTime: () => time.clock.wall(),
@@ -97,7 +98,11 @@ describe('group coordinator', () => {
       { tailCacheBytes: 0 },
     );
     const image = ledBy(1);
-    const table = { find: () => driver, settled: () => Promise.resolve() };
+    const table = {
+      find: () => driver,
+      settled: () => Promise.resolve(),
+      batchRepairs: { unrepaired: () => [] },
+    };
     let onImage = (): void => {};
     const coordinators = createGroupCoordinators({
       statePools: createStatePools(),
@@ -110,6 +115,7 @@ describe('group coordinator', () => {
         onImage = callback;
         return () => {};
       },
+      reportLostState: () => undefined,
       createTopic: () => Promise.resolve(),
     });
     onImage();

@@ -20,7 +20,7 @@ async function start(data: string) {
   };
 }
 
-it("health reports a corrupt file in a coordinator's only replica, and its advice works", {
+it("health reports a corrupt file in a coordinator's only replica, and its last resort works", {
   tags: 'slow',
 }, async () => {
   const { root, dispose } = await scratch();
@@ -43,7 +43,10 @@ it("health reports a corrupt file in a coordinator's only replica, and its advic
       'health names the corrupt log',
     );
     const repair = await node.run(`cluster repair-coordinator ${groupsTopic}/${partition}`);
-    expect(repair.output).toContain('discarding records cannot repair');
+    expect(repair).toMatchObject({
+      code: 4,
+      output: expect.stringContaining('highwater group reset') as string,
+    });
   }
   await mkdir(join(root, 'quarantine'), { recursive: true });
   await rename(join(root, 'logs', log), join(root, 'quarantine', `${log}-damaged`));

@@ -52,6 +52,7 @@ const requestTypes: Readonly<Record<keyof typeof controlMethods, string>> = {
   allocateProducerIds: 'AllocateProducerIdsRequest',
   reportHangingTransaction: 'ReportHangingTransactionRequest',
   reportDroppedRecords: 'ReportDroppedRecordsRequest',
+  reportLostState: 'ReportLostStateRequest',
 };
 
 /** Sends well-formed random controller requests, as an unknown node or impersonating the target. */

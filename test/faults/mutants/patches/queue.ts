@@ -223,6 +223,50 @@ export const queueMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'lost-state/ignore-unclean-election',
+    rule: 'lost-progress-skips-no-job',
+    breaks: 'After an unclean election in __queues, a queue starts as a new one.',
+    patches: [
+      {
+        file: 'broker/queue/core/lost-progress.ts',
+        find: '...queues().map(markLoss),',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'lost-state/repair-as-new',
+    rule: 'lost-progress-skips-no-job',
+    breaks: 'A queue whose whole progress a repair has skipped starts as a new one.',
+    patches: [
+      { file: 'broker/queue/queue-salvage.ts', find: '...queues.map(markLoss),', replace: '' },
+    ],
+  },
+  {
+    name: 'lost-state/trust-stale-block',
+    rule: 'lost-progress-skips-no-job',
+    breaks: 'A repair keeps a block that a lost record may have replaced.',
+    patches: [
+      {
+        file: 'broker/queue/core/lost-progress.ts',
+        find: 'if (startOffset === scanOffset) return true;',
+        replace: 'return true;',
+      },
+    ],
+  },
+  {
+    name: 'lost-state/skip-while-replica-down',
+    rule: 'skip-only-lost-state',
+    breaks: 'A repair discards records that a stopped replica still has.',
+    patches: [
+      {
+        file: 'broker/coordinator/runtime/core/skipping.ts',
+        find: 'for (const range of ranges) {',
+        replace: 'for (const range of ranges.slice(0, 0)) {',
+      },
+    ],
+  },
+  {
     name: 'queue/ignore-key-order',
     rule: 'jobs-on-time-and-in-order',
     breaks: 'A record does not wait for the previous one of its key.',

@@ -1703,6 +1703,69 @@ export const ReportDroppedRecordsResponse = {
   },
 };
 
+/** Records in the event journal that a coordinator continues without some of its state. */
+export interface ReportLostStateRequest {
+  readonly nodeId: NodeId;
+  readonly topic: string;
+  readonly partition: number;
+}
+
+export const ReportLostStateRequest = {
+  write(message: ReportLostStateRequest, writer: Writer): Writer {
+    if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
+    if (message.topic.length > 0) writer.uint32(18).string(message.topic);
+    if (message.partition !== 0) writer.uint32(24).uint32(message.partition);
+    return writer;
+  },
+  encode(message: ReportLostStateRequest): readonly Uint8Array[] {
+    return [ReportLostStateRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ReportLostStateRequest {
+    let nodeId_: NodeId = 0 as NodeId;
+    let topic_: string = '';
+    let partition_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
+        case 18: topic_ = countValue(reader.string()); break;
+        case 24: partition_ = reader.uint32(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { nodeId: nodeId_, topic: topic_, partition: partition_ };
+  },
+  decode(bytes: Uint8Array): ReportLostStateRequest {
+    return decodeMessage('ReportLostStateRequest', bytes, (reader) => ReportLostStateRequest.read(reader, reader.len));
+  },
+};
+
+export interface ReportLostStateResponse {
+}
+
+export const ReportLostStateResponse = {
+  write(message: ReportLostStateResponse, writer: Writer): Writer {
+    return writer;
+  },
+  encode(message: ReportLostStateResponse): readonly Uint8Array[] {
+    return [ReportLostStateResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ReportLostStateResponse {
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return {  };
+  },
+  decode(bytes: Uint8Array): ReportLostStateResponse {
+    return decodeMessage('ReportLostStateResponse', bytes, (reader) => ReportLostStateResponse.read(reader, reader.len));
+  },
+};
+
 /** Sent every second by a controller that knows of a fork, so that the other voters halt too. */
 export interface ReportForkRequest {
   readonly nodeId: NodeId;

@@ -5,9 +5,10 @@ import { type LeaderEpoch, type Offset, type ProducerEpoch, type Revision, leade
 
 /** The key of a record in `__queues`. */
 export interface QueueRecordKey {
-  /** "head", "block" or "no-op". */
+  /** "head", "block" or "no-op". Version 0.2.0 ignores a "no-op", so those also hold what is known of lost state. */
   readonly kind: string;
-  /** The share partition: `<queue ID>/<topic ID>/<partition>`. */
+  /** The share partition: `<queue ID>/<topic ID>/<partition>`. In a "no-op", a queue ID for a QueueLossValue,
+   * "election" for an UncleanElectionValue, or empty. */
   readonly share: string;
   readonly block: number;
 }
@@ -100,6 +101,72 @@ export const ShareHeadValue = {
   },
   decode(bytes: Uint8Array): ShareHeadValue {
     return decodeMessage('ShareHeadValue', bytes, (reader) => ShareHeadValue.read(reader, reader.len));
+  },
+};
+
+/** Says that a queue's progress may have been lost, so that a partition without any is read in full. */
+export interface QueueLossValue {
+  /** queue.topics at the time. */
+  readonly topics: readonly string[];
+  /** The topics whose progress an operator has deleted since. */
+  readonly resetTopicIds: readonly string[];
+}
+
+export const QueueLossValue = {
+  write(message: QueueLossValue, writer: Writer): Writer {
+    for (const item of message.topics) writer.uint32(10).string(item);
+    for (const item of message.resetTopicIds) writer.uint32(18).string(item);
+    return writer;
+  },
+  encode(message: QueueLossValue): readonly Uint8Array[] {
+    return [QueueLossValue.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): QueueLossValue {
+    const topics_: string[] = [];
+    const resetTopicIds_: string[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: checkListLimit(topics_.length, 'topics'); topics_.push(countValue(reader.string())); break;
+        case 18: checkListLimit(resetTopicIds_.length, 'reset_topic_ids'); resetTopicIds_.push(countValue(reader.string())); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { topics: topics_, resetTopicIds: resetTopicIds_ };
+  },
+  decode(bytes: Uint8Array): QueueLossValue {
+    return decodeMessage('QueueLossValue', bytes, (reader) => QueueLossValue.read(reader, reader.len));
+  },
+};
+
+/** The latest unclean election of this partition after which its queues have been given a QueueLossValue. */
+export interface UncleanElectionValue {
+  readonly uncleanEpoch: number;
+}
+
+export const UncleanElectionValue = {
+  write(message: UncleanElectionValue, writer: Writer): Writer {
+    if (message.uncleanEpoch !== 0) writeVarint64(writer.uint32(8), 'uint64', message.uncleanEpoch);
+    return writer;
+  },
+  encode(message: UncleanElectionValue): readonly Uint8Array[] {
+    return [UncleanElectionValue.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): UncleanElectionValue {
+    let uncleanEpoch_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: uncleanEpoch_ = readVarint64(reader, 'uint64', 'unclean_epoch'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { uncleanEpoch: uncleanEpoch_ };
+  },
+  decode(bytes: Uint8Array): UncleanElectionValue {
+    return decodeMessage('UncleanElectionValue', bytes, (reader) => UncleanElectionValue.read(reader, reader.len));
   },
 };
 
