@@ -112,6 +112,22 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     '',
     ...table(groupSettings),
     '',
+    ...queueSection(),
+    '## Dynamic broker settings',
+    '',
+    "Set these for one broker or for all, with `AlterBroker` or with Kafka's tools. They need no restart.",
+    '',
+    ...table(brokerSettings),
+    '',
+    'These can be set only for all brokers, like the [defaults for topics](#cluster-wide-defaults).',
+    '',
+    ...table([...deadLetterSettings, ...stateSettings, ...lockSettings]),
+    '',
+  ].join('\n');
+}
+
+function queueSection(): string[] {
+  return [
     '## Queue',
     '',
     "Kafka's tools see these as the configs of the group that has the queue's name.",
@@ -130,17 +146,7 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     'Key order holds within a partition, so adding partitions to a topic in `queue.topics` is refused while a queue with key',
     'order has unfinished jobs in it. Stop its producers until they know the new partitions.',
     '',
-    '## Dynamic broker settings',
-    '',
-    "Set these for one broker or for all, with `AlterBroker` or with Kafka's tools. They need no restart.",
-    '',
-    ...table(brokerSettings),
-    '',
-    'These can be set only for all brokers, like the [defaults for topics](#cluster-wide-defaults).',
-    '',
-    ...table([...deadLetterSettings, ...stateSettings, ...lockSettings]),
-    '',
-  ].join('\n');
+  ];
 }
 
 function kafkaApisDocument(): string {
