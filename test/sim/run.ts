@@ -66,6 +66,7 @@ const { values } = parseToolOptions(usage, {
     machines: { type: 'boolean', default: false },
     'kafka-groups': { type: 'boolean', default: false },
     queues: { type: 'boolean', default: false },
+    'queue-settings': { type: 'boolean', default: false },
     skipping: { type: 'boolean', default: false },
     acls: { type: 'boolean', default: false },
     tiered: { type: 'boolean', default: false },

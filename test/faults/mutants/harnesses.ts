@@ -476,6 +476,13 @@ export const harnesses: readonly Harness[] = [
       module.simulateQueueWorkload(seed),
     ),
   },
+  {
+    name: 'queue-settings-workload',
+    areas: ['queue-settings'],
+    load: loader<typeof Queues>('test/sim/scenarios/queue-workload.ts', (module, seed) =>
+      module.simulateQueueWorkload(seed, true),
+    ),
+  },
   scenarioHarness<typeof QueueSettings>('queue-settings', 'test/sim/scenarios/queue-settings.ts', [
     (module) => module.expectBacklogInKeyOrder('nothing'),
     (module) => module.expectHeldJobsJoinOrder('nothing'),

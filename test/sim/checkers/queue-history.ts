@@ -4,7 +4,7 @@ import { Violation, type World } from '../world.ts';
 /** A job's value. */
 export interface JobSpec {
   readonly id: number;
-  /** Set only if the queue orders by key. */
+  /** Set only if the queue orders by key, or may come to. */
   readonly key?: string | undefined;
   readonly dueMs: number;
   readonly isTransactional?: boolean;
@@ -27,26 +27,37 @@ export interface ObservedDelivery {
   acceptedAtMs?: number | undefined;
 }
 
+/** What a queue's settings can promise: key order, due times, and that it reads only committed records. */
+export type QueuePromise = 'order' | 'delays' | 'isolation';
+
 interface JobHistory {
   readonly spec: JobSpec;
   readonly deliveries: ObservedDelivery[];
-  firstReceivedAtMs: number;
+  /** When its producer was told that it is committed. */
+  producedAtMs: number;
+  /** It is not transactional, or was delivered under `read_committed`. */
+  isCommitted: boolean;
+  /** The first delivery to which key order applied. */
+  firstOrderedAtMs: number;
   confirmedAtMs: number;
 }
 
 export class QueueHistory {
   readonly #world: World;
+  readonly #promisedSinceMs: (promise: QueuePromise) => number;
   readonly #jobs = new Map<number, JobHistory>();
   /** When retention first removed each offset from a replica or the bucket. */
   readonly #expiredAtMs = new Map<number, number>();
   #expiredEnd = 0;
 
-  constructor(world: World) {
+  /** A promise binds the deliveries that were asked for since the time that `promisedSinceMs` returns. */
+  constructor(world: World, promisedSinceMs: (promise: QueuePromise) => number = () => -Infinity) {
+    this.#promisedSinceMs = promisedSinceMs;
     this.#world = world;
   }
 
   onProduced(offset: number, spec: JobSpec): void {
-    this.#job(offset, spec);
+    this.#job(offset, spec).producedAtMs = this.#world.time.now();
   }
 
   /** A replica no longer has these offsets, although nobody has asked to delete them. */
@@ -65,12 +76,14 @@ export class QueueHistory {
     const job = this.#job(offset, spec);
     const fail = (rule: string, how: string) =>
       this.#world.fail(rule, `offset ${offset} was delivered ${how}`);
-    if (spec.isAborted) fail('rule committed-reads-are-exact', 'although its transaction aborted');
+    const isBoundBy = (promise: QueuePromise) => this.#promisedSinceMs(promise) < askedAtMs;
+    if (spec.isAborted && isBoundBy('isolation'))
+      fail('rule committed-reads-are-exact', 'although its transaction aborted');
     if (job.confirmedAtMs < askedAtMs)
       fail('rule finished-jobs-never-return', 'after its acknowledgement was confirmed');
     if ((this.#expiredAtMs.get(offset) ?? Infinity) < askedAtMs)
       fail('rule retention-waits-for-queues', 'after it had expired on a replica');
-    if (spec.dueMs > latestWallMs)
+    if (spec.dueMs > latestWallMs && isBoundBy('delays'))
       fail('rule jobs-on-time-and-in-order', `${spec.dueMs - latestWallMs} ms early`);
     if (
       leader !== undefined &&
@@ -91,7 +104,7 @@ export class QueueHistory {
     )
       fail('rule store-deliveries-first', 'while its holder could reclaim it');
     for (const [later, other] of spec.key === undefined ? [] : this.#jobs)
-      if (later > offset && other.spec.key === spec.key && other.firstReceivedAtMs < askedAtMs)
+      if (later > offset && other.spec.key === spec.key && other.firstOrderedAtMs < askedAtMs)
         fail('rule jobs-on-time-and-in-order', `after offset ${later} of the same key`);
     if (
       leader !== undefined &&
@@ -99,7 +112,13 @@ export class QueueHistory {
     )
       this.#world.reach('job redelivered by a new leader');
     job.deliveries.push(delivery);
-    job.firstReceivedAtMs = Math.min(job.firstReceivedAtMs, nowMs);
+    job.isCommitted ||= isBoundBy('isolation');
+    if (isBoundBy('order')) job.firstOrderedAtMs = Math.min(job.firstOrderedAtMs, nowMs);
+    const predates = (promise: QueuePromise) =>
+      isBoundBy(promise) && job.producedAtMs < this.#promisedSinceMs(promise);
+    if (spec.key !== undefined && predates('order'))
+      this.#world.reach('job ordered by a later setting');
+    if (spec.dueMs > 0 && predates('delays')) this.#world.reach('job delayed by a later setting');
   }
 
   /** The broker has said that the record is finished. */
@@ -111,16 +130,18 @@ export class QueueHistory {
   /** Call it once the queue's start has reached the end of the log. */
   audit(deadIds: ReadonlySet<number>, droppedBelow: number): void {
     const keyFreeAtMs = new Map<string | undefined, number>();
-    for (const [offset, { spec, deliveries, firstReceivedAtMs }] of [...this.#jobs].sort(
-      ([a], [b]) => a - b,
-    )) {
-      if (firstReceivedAtMs < (keyFreeAtMs.get(spec.key) ?? 0))
+    for (const [offset, { spec, deliveries, producedAtMs, isCommitted, firstOrderedAtMs }] of [
+      ...this.#jobs,
+    ].sort(([a], [b]) => a - b)) {
+      if (firstOrderedAtMs < (keyFreeAtMs.get(spec.key) ?? 0))
         throw new Violation(
           'rule jobs-on-time-and-in-order',
           `offset ${offset} was delivered before the previous record of its key was finished`,
         );
       const hasExpired = this.#expiredAtMs.has(offset);
       if (deadIds.has(spec.id) || (offset < droppedBelow && !hasExpired)) continue;
+      // A queue may drop an aborted job that it has delivered under `read_uncommitted`.
+      if (producedAtMs === Infinity && !isCommitted) continue;
       const acceptances = deliveries.flatMap(({ acceptedAtMs }) => acceptedAtMs ?? []);
       if (acceptances.length === 0)
         throw new Violation(
@@ -129,7 +150,11 @@ export class QueueHistory {
             : 'rule no-job-is-skipped',
           `offset ${offset} was not accepted, dead-lettered or reported as dropped`,
         );
-      if (spec.key !== undefined) keyFreeAtMs.set(spec.key, Math.min(...acceptances));
+      if (spec.key !== undefined)
+        keyFreeAtMs.set(
+          spec.key,
+          Math.max(keyFreeAtMs.get(spec.key) ?? 0, Math.min(...acceptances)),
+        );
     }
   }
 
@@ -137,7 +162,9 @@ export class QueueHistory {
     const job = this.#jobs.getOrInsert(offset, {
       spec,
       deliveries: [],
-      firstReceivedAtMs: Infinity,
+      producedAtMs: Infinity,
+      isCommitted: spec.isTransactional !== true,
+      firstOrderedAtMs: Infinity,
       confirmedAtMs: Infinity,
     });
     if (job.spec.id !== spec.id)

@@ -155,6 +155,7 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly skipsChanges?: boolean;
   /** Unreliable workers share a queue. */
   readonly usesQueues?: boolean;
+  readonly changesQueueSettings?: boolean;
   /** Clients compete for a lock and write with its token. */
   readonly usesLocks?: boolean;
   /** Size of the change history that a controller keeps for brokers. Never drawn at random. */

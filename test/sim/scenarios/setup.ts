@@ -28,6 +28,7 @@ export function createCluster(
       | 'coordinators'
       | 'settings'
       | 'usesAcls'
+      | 'changesQueueSettings'
       | 'tiering'
       | 'racks'
     >

@@ -20,6 +20,7 @@ import { halted } from '../convergence.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
 import { jobsConfig, queueTopics } from '../variants/queues.ts';
+import { ChangingSettings } from './changing-settings.ts';
 import { ClientWorker } from './client-worker.ts';
 import { acknowledgementOf, type RawJob, RawWorker, refusalOf } from './raw-worker.ts';
 
@@ -48,6 +49,7 @@ export class SimQueues {
   readonly #cluster: SimCluster;
   readonly #random: SeededRandom;
   readonly #history: QueueHistory;
+  readonly #settings: ChangingSettings | undefined;
   readonly #plan: Readonly<Record<'isOrdered' | 'hasTransactions' | 'deletesRecords', boolean>>;
   #phase: 'running' | 'draining' | 'stopped' = 'running';
   #client: Client | undefined;
@@ -60,7 +62,11 @@ export class SimQueues {
   constructor(cluster: SimCluster, random = cluster.world.random.fork('queues')) {
     this.#cluster = cluster;
     this.#random = random;
-    this.#history = new QueueHistory(cluster.world);
+    const settings = cluster.swarm.changesQueueSettings
+      ? new ChangingSettings(cluster, queue, random.fork('settings'))
+      : undefined;
+    this.#settings = settings;
+    this.#history = new QueueHistory(cluster.world, settings?.promisedSinceMs.bind(settings));
     this.#plan = {
       isOrdered: random.below(2) === 0,
       hasTransactions: random.below(3) === 0 || cluster.swarm.transactions !== undefined,
@@ -117,6 +123,7 @@ export class SimQueues {
       this.#work(worker, client.producer({ transactionTimeoutMs: 1_000 })).catch(report);
     }
     this.#runClientWorkers(report).catch(report);
+    if (this.#settings !== undefined) this.#changeSettings(client, this.#settings).catch(report);
   }
 
   /** Ends the production of jobs. From now on the workers accept everything. */
@@ -215,9 +222,10 @@ export class SimQueues {
 
   #drawJob(): JobSpec {
     const random = this.#random;
+    const mayBeOrdered = this.#plan.isOrdered || this.#settings !== undefined;
     return {
       id: this.#jobCount++,
-      key: this.#plan.isOrdered && random.below(2) === 0 ? `key-${random.below(30)}` : undefined,
+      key: mayBeOrdered && random.below(2) === 0 ? `key-${random.below(30)}` : undefined,
       dueMs:
         random.below(8) === 0
           ? Math.floor(this.#leader?.wallMs ?? 0) + choose(random, [200, 800, 2_000])
@@ -417,6 +425,11 @@ export class SimQueues {
         .deleteRecords({ ...jobsPartition, before: BigInt(this.#deletedBelow) }, { timeoutMs: 500 })
         .catch(tolerate);
     }
+  }
+
+  async #changeSettings(client: Client, settings: ChangingSettings): Promise<void> {
+    const hasBacklog = () => (this.#shareLeaderOn(this.#leader)?.stats()?.ready ?? 0) > 0;
+    while (this.#phase === 'running') await settings.changeOnce(client, hasBacklog).catch(tolerate);
   }
 
   get #leader(): SimNode | undefined {

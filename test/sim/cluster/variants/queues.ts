@@ -24,6 +24,12 @@ export const queueGoals: readonly string[] = [
   'queue audited',
 ];
 
+export const queueSettingsGoals: readonly string[] = [
+  'operator: alter a queue with a backlog',
+  'job ordered by a later setting',
+  'job delayed by a later setting',
+];
+
 export const tieredQueueGoals: readonly string[] = [
   'job delivered from the bucket',
   'transactional job delivered from the bucket',

@@ -11,7 +11,7 @@ import { storageGoingBack } from './going-back.ts';
 import { withLocks } from './locks.ts';
 import { machineGoals, withSharedMachine } from './machines.ts';
 import { beyondBudget } from './over-budget.ts';
-import { queueGoals, tieredQueueGoals, withQueues } from './queues.ts';
+import { queueGoals, queueSettingsGoals, tieredQueueGoals, withQueues } from './queues.ts';
 import { skippingChanges } from './skipping.ts';
 import { tieredGoals, withTiering } from './tiered.ts';
 import { withTransactions } from './transactions.ts';
@@ -89,6 +89,13 @@ export const variants = {
     reshape: withQueues,
     goals: queueGoals,
   },
+  'queue-settings': {
+    description: "with --queues, keep changing the queue's settings in half of the seeds",
+    reshape: (swarm, random) => ({
+      ...swarm,
+      changesQueueSettings: random.fork('queue settings').below(2) === 0,
+    }),
+  },
   locks: {
     description: 'add clients that compete for a lock, pause, and write with stale tokens',
     reshape: withLocks,
@@ -128,6 +135,7 @@ export const everyFeature: readonly Variant[] = [
   'transactions',
   'kafka-groups',
   'queues',
+  'queue-settings',
   'locks',
   'acls',
   'tiered',
@@ -137,7 +145,12 @@ export const everyFeature: readonly Variant[] = [
 export function variantGoals(names: readonly Variant[]): readonly string[] {
   const selected = names.map((name): VariantDefinition => variants[name]);
   const precluded = selected.flatMap(({ precludes = [] }) => precludes);
-  const combined = names.includes('queues') && names.includes('tiered') ? tieredQueueGoals : [];
+  const withQueuesAnd = (name: Variant, goals: readonly string[]) =>
+    names.includes('queues') && names.includes(name) ? goals : [];
+  const combined = [
+    ...withQueuesAnd('tiered', tieredQueueGoals),
+    ...withQueuesAnd('queue-settings', queueSettingsGoals),
+  ];
   return [...selected.flatMap(({ goals = [] }) => goals), ...combined].filter(
     (goal) => !precluded.includes(goal),
   );
