@@ -1,6 +1,6 @@
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
+import type { LeaderEpoch } from '../../../proto/model/offset.ts';
 import { type Steps } from '../../../proto/model/primitives/steps.ts';
 import { nextBatch, readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
@@ -11,6 +11,7 @@ import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import { runSteps } from '../../../proto/runtime/sliced-work.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { Partition } from '../../replication/partition.ts';
+import type { OffsetSpan } from '../../storage/core/damaged-ranges.ts';
 import { fresh } from '../../storage/core/producer-state.ts';
 
 /** One partition of an internal topic during one leader epoch: replayed once, then appended to. */
@@ -36,12 +37,6 @@ export interface CoordinatorLog {
    * clients.
    */
   append(batch: Buffer, done: (failure: ErrorCode | undefined) => void): void;
-}
-
-/** The offsets from `from` up to, but not including, `to`. */
-export interface OffsetRange {
-  readonly from: Offset;
-  readonly to: Offset;
 }
 
 /** Temporary conditions that can clear without a leader change. */
@@ -86,7 +81,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
   /** Leaves out the `skipped` ranges, which must be in ascending order. */
   async load(
     onRecord: (record: RecordCursor) => void,
-    skipped: readonly OffsetRange[] = [],
+    skipped: readonly OffsetSpan[] = [],
   ): Promise<void> {
     const end = this.#replica.log.logEndOffset;
     const lane = schedulerOf(this.#clock).background;

@@ -322,10 +322,11 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
     const { topicId, partition } = replica;
     const name = `${this.topicName}/${partition}`;
     const findLost = () =>
-      (replicas()?.batchRepairs.unrepaired() ?? []).filter(
-        (range) => range.topicId === topicId && range.partition === partition,
-      );
-    await waitUntil(() => !this.#failures.has(replica) || findLost().length > 0, {
+      (replicas()?.batchRepairs.unrepaired() ?? [])
+        .filter((range) => range.topicId === topicId && range.partition === partition)
+        .sort((a, b) => a.from - b.from);
+    const isExamined = () => findLost().length > 0 && findLost().every(({ obstacle }) => obstacle);
+    await waitUntil(() => !this.#failures.has(replica) || isExamined(), {
       clock,
       deadlineMs: clock.now() + maxSurveyWaitMs,
       pollMs: loadPollMs,

@@ -11,7 +11,8 @@ import { limits } from '../../../proto/model/limits/limits.ts';
 import { copyUnpooled } from '../../../proto/model/primitives/buffer-retention.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
-import type { CoordinatorLog, OffsetRange } from './coordinator-log.ts';
+import type { OffsetSpan } from '../../storage/core/damaged-ranges.ts';
+import type { CoordinatorLog } from './coordinator-log.ts';
 import type { StateMachine, StoredRecord } from './state-machine.ts';
 
 interface SalvagedRecord extends StoredRecord {
@@ -29,7 +30,7 @@ export class Salvage {
   readonly #nowMs: number;
 
   /** `lost` is in ascending order. */
-  constructor(lost: readonly OffsetRange[], nowMs: number) {
+  constructor(lost: readonly OffsetSpan[], nowMs: number) {
     this.#lostEnd = lost.at(-1)?.to ?? 0;
     this.#nowMs = nowMs;
   }

@@ -1,10 +1,10 @@
 /** Decides whether a repair may skip the damaged ranges of a coordinator's log (rule skip-only-lost-state). */
-import type { UnrepairedRange } from '../../../replication/core/batch-repair.ts';
-import { describeOffsets } from '../../../storage/core/damaged-ranges.ts';
+import type { Obstacle } from '../../../replication/core/batch-repair.ts';
+import { describeOffsets, type OffsetSpan } from '../../../storage/core/damaged-ranges.ts';
 
 /** Returns the reason why it may not, as a clause. `epochStart` is where this leader's records begin. */
 export function whyNotSkip(
-  ranges: readonly Pick<UnrepairedRange, 'from' | 'to' | 'obstacle'>[],
+  ranges: readonly (OffsetSpan & { readonly obstacle: Obstacle | undefined })[],
   epochStart: number,
 ): string | undefined {
   if (ranges.length === 0) return 'the broker has not found a damaged range that it could skip';
