@@ -16,6 +16,8 @@ export interface NamedPartition extends TopicIdPartition {
 
 export interface CopiedOffset extends TopicIdPartition {
   readonly offset: Offset;
+  /** Replaces `offset`, if a Kafka client committed a negative one. */
+  readonly negativeOffset?: number | undefined;
   /** 0 if the epochs of this log differ from those of the original. */
   readonly leaderEpoch: LeaderEpoch;
   readonly metadata: string;
@@ -81,13 +83,16 @@ export class CopyWriter {
     phase?: MirrorPhase,
   ): Promise<boolean> {
     const { signal, timeoutMs } = this.#limits;
-    const rest = copies.map(({ topicId, partition, offset, leaderEpoch, metadata }) => ({
-      topicId,
-      topic: '',
-      partition,
-      position: { offset, leaderEpoch },
-      metadata: leaderEpoch === 0 ? withoutEpochs(metadata) : metadata,
-    }));
+    const rest = copies.map(
+      ({ topicId, partition, offset, negativeOffset, leaderEpoch, metadata }) => ({
+        topicId,
+        topic: '',
+        partition,
+        position: { offset, leaderEpoch },
+        negativeOffset,
+        metadata: leaderEpoch === 0 ? withoutEpochs(metadata) : metadata,
+      }),
+    );
     const topicGuard = phase && guardLockFor({ kind: 'mirroring', phase });
     const sender = { group, memberId: '', generation: 0, owner: copies[0]?.owner, topicGuard };
     const coordinator = new GroupCoordinatorClient(this.#context, group, signal);

@@ -246,10 +246,10 @@ async function fetchOffsets(
     .flatMap(({ name, partitions }) => partitions.map((result) => ({ ...result, topic: name })));
   if (results.some(({ errorCode }) => errorCode === kafkaErrors.UNSTABLE_OFFSET_COMMIT))
     return undefined;
-  return results.flatMap((result) => {
+  return results.map((result) => {
     checkKafkaResult(subject, result);
     const { topic, partitionIndex: partition, committedOffset: offset, metadata } = result;
-    return offset < 0 ? [] : { topic, partition, offset, metadata: metadata ?? '' };
+    return { topic, partition, offset, metadata: metadata ?? '' };
   });
 }
 

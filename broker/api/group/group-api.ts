@@ -20,7 +20,11 @@ import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
-import { emptyGroup, type GroupState } from '../../coordinator/group/core/group-state.ts';
+import {
+  emptyGroup,
+  type GroupState,
+  splitOffset,
+} from '../../coordinator/group/core/group-state.ts';
 import type { Commit } from '../../coordinator/group/core/offsets.ts';
 import { unstablePartitions } from '../../coordinator/group/core/pending-offsets.ts';
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
@@ -83,6 +87,8 @@ export interface CommitOffsetsRequest extends GroupChange, Omit<Commit, 'offsets
   /** If set, each offset's topic must have this `guard.lock`. */
   readonly topicGuard?: string | undefined;
   readonly offsets: readonly GroupOffset[];
+  /** Keeps the offsets for at least this long, even if `offsets-retention-ms` is shorter. */
+  readonly retentionMs?: number | undefined;
   readonly transaction?: TransactionClaim | undefined;
 }
 
@@ -91,8 +97,8 @@ export interface GroupOffset extends PartitionRef {
   readonly position?: OffsetAndEpoch | undefined;
   /** Free-form text that is stored with the offset. */
   readonly metadata: string;
-  /** In a commit, removes the committed offset instead of setting it to `position`. */
-  readonly isRemoval?: boolean | undefined;
+  /** Replaces the offset of `position`. Only Kafka's clients commit and read such offsets. */
+  readonly negativeOffset?: number | undefined;
   /** In a fetch with `requireStable`, replaces `position` while a transaction may still change it. */
   readonly isUnstable?: boolean;
 }
@@ -136,6 +142,8 @@ export interface GroupDescription extends GroupRoster {
 }
 
 export const maxOffsetMetadataLength = 4_096;
+/** The feature level from which `__groups` can hold a negative offset and a commit's retention time. */
+const kafkaCommitsLevel = 3;
 /** A decided transaction's marker is a few round trips away. After this wait, the client retries. */
 const markerWaitMs = 2_000;
 
@@ -259,8 +267,10 @@ export class GroupApi {
         if (unstable.has(key)) return { topicId, topic, partition, metadata: '', isUnstable: true };
         const committed = state.offsets.get(key);
         if (committed === undefined) return [];
-        const { offset, leaderEpoch, metadata } = committed;
-        return { topicId, topic, partition, position: { offset, leaderEpoch }, metadata };
+        const { leaderEpoch, metadata } = committed;
+        const { offset, negativeOffset } = splitOffset(committed.offset);
+        const position = { offset, leaderEpoch };
+        return { topicId, topic, partition, position, negativeOffset, metadata };
       });
     });
   }
@@ -397,7 +407,7 @@ export class GroupApi {
     sent: GroupOffset,
   ): CheckedOffset {
     const { admission, metadata, clock } = this.#options;
-    const { partition, position, isRemoval } = sent;
+    const { partition, position, negativeOffset } = sent;
     const refuse = (failure: Failure) => ({
       result: { topicId: sent.topicId, partition, failure },
     });
@@ -408,16 +418,21 @@ export class GroupApi {
     const code = isCheckedByAssignment(request) && topicId !== undefined ? undefined : unknown;
     if (topicId === undefined || code !== undefined || !isValidPosition(position))
       return refuse(code === undefined ? invalidPosition(position) : createFailure(code));
+    if (negativeOffset !== undefined && negativeOffset >= 0)
+      return refuse(notNegative(negativeOffset));
     const guardLock = metadata.image.topics.get(topicId)?.settings.guardLock;
     const refusal = refuseOtherGuard(request.topicGuard, guardLock);
     if (refusal !== undefined) return refuse(refusal);
+    const isFormatKnown = metadata.image.featureLevel >= kafkaCommitsLevel;
     const entry = {
       partition: partitionKey(topicId, partitionNumber(partition)),
-      offset: position.offset,
+      offset: negativeOffset ?? position.offset,
       leaderEpoch: position.leaderEpoch,
       metadata: truncateMetadata(sent.metadata),
       committedAtMs: Math.max(0, clock.wall()),
-      isRemoval,
+      retentionMs: isFormatKnown ? request.retentionMs : undefined,
+      // Refusing it instead would crash kafkajs, which commits one whenever it is out of range.
+      isRemoval: negativeOffset !== undefined && !isFormatKnown,
       lookupError: unknown,
     };
     return { result: { topicId, partition }, entry };
@@ -504,6 +519,11 @@ function invalidPosition(position: OffsetAndEpoch | undefined): Failure {
     position === undefined
       ? 'the commit has no position; expected the offset of the next record to process'
       : `the commit has leader epoch ${position.leaderEpoch}; expected at most ${limits.maxLeaderEpoch}`;
+  return createFailure('INVALID_REQUEST', { message });
+}
+
+function notNegative(negativeOffset: number): Failure {
+  const message = `the commit has negative offset ${negativeOffset}; expected -1 or less, or leave it unset`;
   return createFailure('INVALID_REQUEST', { message });
 }
 

@@ -56,11 +56,12 @@ export function snapshotPositions(group: GroupState, image: MetadataImage): Grou
     for (const key of held.keys()) owners.set(key, memberId);
   for (const member of group.classicMembers.values())
     for (const key of classicPartitions(group, member, image)) owners.set(key, member.memberId);
-  return Array.from(keys, (key) => ({
-    key,
-    committedOffset: group.offsets.get(key)?.offset,
-    memberId: owners.get(key) ?? '',
-  }));
+  return Array.from(keys, (key) => {
+    // A negative offset is no position either.
+    const committed = group.offsets.get(key)?.offset ?? -1;
+    const committedOffset = committed < 0 ? undefined : offset(committed);
+    return { key, committedOffset, memberId: owners.get(key) ?? '' };
+  });
 }
 
 /** Returns the lags, sorted by topic name and partition. */

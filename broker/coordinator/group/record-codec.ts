@@ -31,6 +31,7 @@ import {
   type Member,
   type OffsetRecord,
   type Ownership,
+  splitOffset,
 } from './core/group-state.ts';
 
 const version = 1;
@@ -182,16 +183,22 @@ function toTombstone(key: GroupRecordKey): GroupRecord | undefined {
 }
 
 function offsetMessage(record: OffsetRecord): CommittedOffset {
-  const { metadata, committedAtMs } = record;
-  return { position: record, metadata, committedAtMs };
+  const { leaderEpoch, metadata, committedAtMs, retentionMs } = record;
+  const { offset, negativeOffset } = splitOffset(record.offset);
+  return {
+    position: { offset, leaderEpoch },
+    negativeOffset,
+    metadata,
+    committedAtMs,
+    retentionMs,
+  };
 }
 
-function toOffset({
-  position,
-  metadata,
-  committedAtMs,
-}: CommittedOffset): OffsetRecord | undefined {
-  return position && { ...position, metadata, committedAtMs };
+function toOffset(stored: CommittedOffset): OffsetRecord | undefined {
+  const { position, negativeOffset, metadata, committedAtMs, retentionMs } = stored;
+  if (position === undefined) return undefined;
+  const offset = negativeOffset ?? position.offset;
+  return { offset, leaderEpoch: position.leaderEpoch, metadata, committedAtMs, retentionMs };
 }
 
 function memberMessage(member: Member) {

@@ -32,7 +32,9 @@ export function registerGroupService(router: MethodRouter, { groups }: BrokerApi
       requireStable: request.allowUnstable !== true,
     });
     const unstable = offsets.find(({ isUnstable }) => isUnstable);
-    if (unstable === undefined) return { offsets };
+    // Like Java's consumer, ours starts where its options say if the committed offset is negative.
+    if (unstable === undefined)
+      return { offsets: offsets.filter(({ negativeOffset }) => negativeOffset === undefined) };
     const message = `the offset of ${unstable.topic}/${unstable.partition} is part of an unfinished transaction, which must end or time out first`;
     throw new HighwaterError('UNSTABLE_OFFSETS', message);
   });

@@ -54,16 +54,19 @@ export function registerGroupAdmin(
   });
   router.register(describeGroupsApi, {
     async handle(context, request) {
+      const operationsOf = (name: string) =>
+        request.includeAuthorizedOperations && groupOperations(admission, context, name);
       const describe = async (name: string): Promise<ClassicGroup> => ({
         ...toClassicGroup(await groups.roster(context, name)),
-        ...(request.includeAuthorizedOperations && groupOperations(admission, context, name)),
+        ...operationsOf(name),
       });
       const fail = (groupId: string, error: HighwaterError): ClassicGroup => {
         if (error.code !== 'UNKNOWN_GROUP') return failed(groupId, error);
+        const isError = context.version >= firstNotFoundVersion;
         return {
           groupId,
           groupState: 'Dead',
-          ...(context.version < firstNotFoundVersion ? {} : groupError(error)),
+          ...(isError ? groupError(error) : operationsOf(groupId)),
         };
       };
       return { groups: await servePerKey(context, request.groups, describe, fail) };

@@ -66,6 +66,7 @@ export function registerGroupOffsets(router: KafkaRouter, { groups }: BrokerApi)
           instanceId: request.groupInstanceId ?? '',
           generation: request.generationIdOrMemberEpoch,
           connectedMs: context.peer.openedAtMs,
+          retentionMs: request.retentionTimeMs > 0 ? request.retentionTimeMs : undefined,
           offsets,
         }),
       ),
@@ -142,8 +143,7 @@ function toGroupOffset(topic: TopicRef, partition: CommitPartition): GroupOffset
       leaderEpoch: leaderEpoch(Math.max(0, committedLeaderEpoch)),
     },
     metadata: committedMetadata ?? '',
-    // Clients read a negative offset as "none", and kafkajs resets a group by committing one.
-    isRemoval: committedOffset < 0,
+    negativeOffset: committedOffset < 0 ? committedOffset : undefined,
     ...toPartitionRef(topic, partitionIndex),
   };
 }
@@ -291,7 +291,7 @@ function fetchedPartition(partitionIndex: number, code: number, entry?: GroupOff
   return {
     partitionIndex,
     errorCode,
-    committedOffset: entry?.position?.offset ?? noOffset,
+    committedOffset: entry?.negativeOffset ?? entry?.position?.offset ?? noOffset,
     // The unknown epoch is 0 here, and -1 in Kafka.
     committedLeaderEpoch: entry?.position?.leaderEpoch || -1,
     metadata: entry?.metadata ?? '',

@@ -9,7 +9,7 @@ import { HighwaterError } from '../errors.ts';
  *
  * To add a record, format or request field that a released version would misread, raise
  * `maxFeatureLevel`, and use the addition only once the metadata's `featureLevel` has reached it.
- * Level 3 is that of version 0.3.0.
+ * Level 3 is that of version 0.3.0. The compatibility policy lists what it turns on.
  */
 export const featureLevels = { minFeatureLevel: 2, maxFeatureLevel: 3 } as const;
 

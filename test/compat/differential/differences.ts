@@ -517,6 +517,9 @@ const groups: Difference[] = [
   },
 ];
 
+/** The authorized operations in the description of a group that was not found. */
+const noOperations = -(2 ** 31);
+
 const offsets: Difference[] = [
   {
     kafka: '`__consumer_offsets` can be fetched.',
@@ -531,7 +534,7 @@ const offsets: Difference[] = [
     matches: anyOf({
       step: ['OffsetDelete', 'DeleteGroups', 'DescribeGroups', 'ListGroups'],
       tags: ['blank group'],
-      highwater: ['GROUP_ID_NOT_FOUND', 'Dead', undefined],
+      highwater: ['GROUP_ID_NOT_FOUND', 'Dead', noOperations, undefined],
     }),
   },
   {
@@ -541,12 +544,6 @@ const offsets: Difference[] = [
       'It lists them too, as `UNSTABLE_OFFSET_COMMIT` for newer clients. An unstable partition has offset -1000.',
     reason:
       'librdkafka then asks again. Otherwise it would never read the partition, or could reset its position.',
-  },
-  {
-    kafka: 'Stores a negative offset.',
-    highwater: 'Deletes the committed offset, or does nothing if in a transaction.',
-    reason: 'Clients read a negative offset as none.',
-    matches: anyOf({ step: ['OffsetFetch'], tags: ['negative offset'], highwater: [-1, ''] }),
   },
   {
     kafka: 'Returns any committed leader epoch unchanged.',
@@ -597,8 +594,9 @@ const offsets: Difference[] = [
   },
   {
     kafka:
-      'Offsets of topics that a live group no longer subscribes to expire. OffsetCommit before version 5 can set a retention time.',
-    highwater: 'A group with members keeps its offsets, and only `offsets-retention-ms` applies.',
+      'Offsets of topics that a live group no longer subscribes to expire. The retention time of an OffsetCommit before version 5 can make them expire sooner.',
+    highwater:
+      'A group with members keeps its offsets, and that time can only make them outlast `offsets-retention-ms`.',
     reason: 'A lost offset makes a consumer skip or repeat records.',
   },
   {

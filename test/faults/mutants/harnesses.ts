@@ -33,6 +33,7 @@ import type * as ClusterSim from '../../sim/cluster/simulate.ts';
 import type * as QuorumSim from '../../sim/quorum/simulate.ts';
 import type * as Authority from '../../sim/scenarios/authority.ts';
 import type * as Backups from '../../sim/scenarios/backups.ts';
+import type * as Offsets from '../../sim/scenarios/committed-offsets.ts';
 import type * as DamagedBatches from '../../sim/scenarios/damaged-batches.ts';
 import type * as DamagedLeader from '../../sim/scenarios/damaged-leader.ts';
 import type * as DamagedQuorum from '../../sim/scenarios/damaged-quorum.ts';
@@ -373,6 +374,10 @@ export const harnesses: readonly Harness[] = [
   },
   scenarioHarness<typeof FeatureLevels>('feature-levels', 'test/sim/scenarios/feature-levels.ts', [
     (module) => module.expectRefusalUntilFinalized(),
+  ]),
+  scenarioHarness<typeof Offsets>('offsets', 'test/sim/scenarios/committed-offsets.ts', [
+    (module) => module.expectNegativeOffsetKept(-2, 'commit'),
+    (module) => module.expectRetentionTimeKept(),
   ]),
   scenarioHarness<typeof QueueStorage>('queue-storage', 'test/sim/scenarios/queue-storage.ts', [
     (module) => module.expectLocalJobsRunInOutage(8_000),

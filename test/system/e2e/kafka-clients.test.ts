@@ -151,3 +151,30 @@ describe('a new test cluster', () => {
     expect(errors).toEqual([]);
   });
 });
+
+it("kafkajs's resetOffsets rewinds a group to the start of the log", { tags: 'slow' }, async () => {
+  const topic = 'rewound';
+  await client.admin.createTopic({ name: topic, partitions: 1 });
+  await using producer = client.producer();
+  await producer.sendBatch(['a', 'b', 'c'].map((value) => ({ topic, value })));
+  await client.groups.reset(topic, { topic, to: 'latest' });
+  const admin = new kafkajs.Kafka({
+    brokers: [...cluster.brokers],
+    connectionTimeout: timeoutMs,
+    logLevel: kafkajs.logLevel.NOTHING,
+  }).admin();
+  onTestFinished(() => admin.disconnect());
+  await admin.connect();
+  await admin.resetOffsets({ groupId: topic, topic, earliest: true });
+  const resolved = await admin.fetchOffsets({
+    groupId: topic,
+    topics: [topic],
+    resolveOffsets: true,
+  });
+  expect(resolved).toMatchObject([{ partitions: [{ offset: '0' }] }]);
+  const received: Row[] = [];
+  await startKafkajs(topic, received);
+  await expect
+    .poll(() => received.map(({ value }) => value), { timeout: timeoutMs })
+    .toEqual(['a', 'b', 'c']);
+});

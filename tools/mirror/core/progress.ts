@@ -27,6 +27,7 @@ export interface PartitionState {
 export interface GroupOffset {
   readonly topic: string;
   readonly partition: number;
+  /** Negative if a client has rewound the group that way, or cleared its position. */
   readonly offset: number;
   readonly metadata: string;
 }

@@ -37,7 +37,7 @@ export interface Commit {
 
 interface CommitEntry extends OffsetRecord {
   readonly partition: PartitionKey;
-  /** Removes the partition's committed offset instead of setting it. */
+  /** Removes the partition's committed offset instead of setting it. A transaction ignores it. */
   readonly isRemoval?: boolean | undefined;
   /** Set if the metadata lacks the partition. Only a member that holds it may then commit it. */
   readonly lookupError?: ErrorCode | undefined;
@@ -60,10 +60,13 @@ export function decideCommit(group: GroupState, commit: Commit): CommitDecision 
   // If a partition appears several times, only its last offset is written.
   const records = new Map<PartitionKey, GroupRecord>();
   commit.offsets.forEach(
-    ({ partition, offset, leaderEpoch, metadata, committedAtMs, isRemoval }, index) => {
+    (
+      { partition, offset, leaderEpoch, metadata, committedAtMs, retentionMs, isRemoval },
+      index,
+    ) => {
       if (errors[index] !== undefined) return;
       const key = { group: group.group, partition };
-      const value = { offset, leaderEpoch, metadata, committedAtMs };
+      const value = { offset, leaderEpoch, metadata, committedAtMs, retentionMs };
       records.set(
         partition,
         isRemoval ? { kind: 'offset-removed', ...key } : { kind: 'offset', ...key, offset: value },
@@ -178,7 +181,8 @@ const maxExpiredPerRun = 1_000;
  *
  * - A group with members keeps its offsets, however old: consumers of a quiet topic rarely commit.
  * - In an empty group, an offset expires one retention period after its commit or after the last
- *   member left, whichever is later.
+ *   member left, whichever is later. It also outlasts the retention time of its commit
+ *   (rule offsets-outlast-retention).
  * - An offset of a deleted topic expires by its commit time alone. It is not removed at once,
  *   because this broker's metadata may just be behind.
  */
@@ -191,9 +195,10 @@ export function decideExpiry(
   const isAbandoned =
     memberCount(group) === 0 && group.pendingOffsets.size === 0 && hasExpired(group.changedAtMs);
   const records: GroupRecord[] = [];
-  for (const [partition, { committedAtMs }] of group.offsets) {
+  for (const [partition, { committedAtMs, retentionMs: ownMs = 0 }] of group.offsets) {
     if (!hasExpired(committedAtMs)) continue;
-    if (!isAbandoned && topics.has(parsePartitionKey(partition).topicId)) continue;
+    const isWanted = !isAbandoned || nowMs - committedAtMs <= ownMs;
+    if (isWanted && topics.has(parsePartitionKey(partition).topicId)) continue;
     records.push({ kind: 'offset-removed', group: group.group, partition });
     if (records.length === maxExpiredPerRun) break;
   }

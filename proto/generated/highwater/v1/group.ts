@@ -493,6 +493,10 @@ export interface OffsetCommit {
   readonly position?: Position | undefined;
   /** Client-defined metadata stored with the offset. */
   readonly metadata: string;
+  /** In a commit, replaces the offset of `position` with one that only Kafka's clients understand, such
+   * as -2 for the start of the log. It lets a restore or a mirror copy what they committed. FetchOffsets
+   * leaves such a partition out, like any other that has no position. */
+  readonly negativeOffset?: number | undefined;
 }
 
 export const OffsetCommit = {
@@ -502,6 +506,7 @@ export const OffsetCommit = {
     if (message.partition !== 0) writer.uint32(24).uint32(message.partition);
     if (message.position !== undefined) Position.write(message.position, writer.uint32(34).fork()).ldelim();
     if (message.metadata.length > 0) writer.uint32(42).string(message.metadata);
+    if (message.negativeOffset !== undefined) writeVarint64(writer.uint32(48), 'int64', message.negativeOffset);
     return writer;
   },
   encode(message: OffsetCommit): readonly Uint8Array[] {
@@ -513,6 +518,7 @@ export const OffsetCommit = {
     let partition_: PartitionNumber = 0 as PartitionNumber;
     let position_: Position | undefined = undefined;
     let metadata_: string = '';
+    let negativeOffset_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -521,11 +527,12 @@ export const OffsetCommit = {
         case 24: partition_ = applyBrand(makePartitionNumber, reader.uint32(), 'partition'); break;
         case 34: position_ = Position.read(reader, beginNested(reader)); break;
         case 42: metadata_ = countValue(reader.string()); break;
+        case 48: negativeOffset_ = readVarint64(reader, 'int64', 'negative_offset'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, topic: topic_, partition: partition_, position: position_, metadata: metadata_ };
+    return { topicId: topicId_, topic: topic_, partition: partition_, position: position_, metadata: metadata_, negativeOffset: negativeOffset_ };
   },
   decode(bytes: Uint8Array): OffsetCommit {
     return decodeMessage('OffsetCommit', bytes, (reader) => OffsetCommit.read(reader, reader.len));

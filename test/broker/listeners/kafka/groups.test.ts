@@ -133,14 +133,6 @@ describe('Kafka group offsets', () => {
     ]);
   });
 
-  it('are cleared by committing a negative offset', async () => {
-    await commit('cleared', { committedOffset: 1 });
-    await commit('cleared', { committedOffset: -2 });
-    expect((await fetchFirst('cleared')).topics[0]?.partitions).toMatchObject([
-      { committedOffset: -1, errorCode: 0 },
-    ]);
-  });
-
   it('are refused with oversized metadata or for an unknown partition', async () => {
     expect(await commit('bad', { committedMetadata: 'x'.repeat(4_097) })).toBe(
       kafkaErrors.OFFSET_METADATA_TOO_LARGE,
@@ -259,6 +251,19 @@ describe('group descriptions', () => {
       },
       { errorCode: 0, groupState: 'Dead' },
     ]);
+  });
+
+  it('include the authorized operations of a missing group, unless that is an error', async () => {
+    await commit('present', { committedOffset: 1 });
+    const request = { groups: ['present', 'missing'], includeAuthorizedOperations: true };
+    const operationsAt = async (version: number) =>
+      (await send(describeGroupsApi, version, request)).groups.map(
+        ({ authorizedOperations }) => authorizedOperations,
+      );
+    const [all = 0, missing] = await operationsAt(5);
+    expect(all).toBeGreaterThan(0);
+    expect(missing).toBe(all);
+    expect(await operationsAt(6)).toEqual([all, -(2 ** 31)]);
   });
 });
 

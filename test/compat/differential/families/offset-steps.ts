@@ -66,7 +66,7 @@ export class OffsetSteps {
     const ids = { transactionalId, groupId: this.#groupId, producerId, producerEpoch };
     const version = s.version(txnOffsetCommitApi, 2);
     if (version < 5) await s.send(addOffsetsToTxnApi, 3, ids);
-    const partitions = [{ committedOffset: s.random.below(100) }];
+    const partitions = [{ committedOffset: s.mostly(s.random.below(100), -1, -2) }];
     const { generationId: generationIdOrMemberEpoch, ...names } = sender;
     const topics = [{ ...this.#topic, partitions }];
     const request = { ...ids, ...names, generationIdOrMemberEpoch, topics };
@@ -86,7 +86,7 @@ export class OffsetSteps {
   }
 
   /** Fetches these partitions' offsets, or else all of the group's. */
-  async fetch(partitionIndexes?: readonly number[], ...tags: string[]): Promise<void> {
+  async fetch(partitionIndexes?: readonly number[]): Promise<void> {
     const s = this.#sequence;
     const topics = partitionIndexes ? [{ ...this.#topic, partitionIndexes }] : null;
     const version = s.version(offsetFetchApi, topics ? 1 : 2);
@@ -94,7 +94,7 @@ export class OffsetSteps {
     const request = { ...(version < 8 ? query : { groups: [query] }), requireStable: s.oneIn(2) };
     await s.step(offsetFetchApi, version, request, {
       view: (response) => offsetsView(response.groups[0] ?? response),
-      tags: [topics === null && 'all offsets', ...tags],
+      tags: [topics === null && 'all offsets'],
     });
   }
 
@@ -126,6 +126,26 @@ export class OffsetSteps {
     };
     await s.step(listGroupsApi, s.version(listGroupsApi), filters, {
       view: ({ groups }) => groups.filter(({ groupId }) => groupId === this.#groupId),
+      tags: await this.tags(),
+    });
+  }
+
+  /** Compares the operations that either request reports, also if the group does not exist. */
+  async describeGroup(): Promise<void> {
+    const s = this.#sequence;
+    const names = [this.#groupId];
+    const request = { groups: names, groupIds: names, includeAuthorizedOperations: !s.oneIn(4) };
+    const api = s.mostly<typeof describeGroupsApi | typeof consumerGroupDescribeApi>(
+      describeGroupsApi,
+      consumerGroupDescribeApi,
+    );
+    await s.step(api, s.version(api), request, {
+      view: ({ groups }) =>
+        groups.map(({ errorCode, groupState, authorizedOperations }) => ({
+          errorCode,
+          groupState,
+          authorizedOperations,
+        })),
       tags: await this.tags(),
     });
   }

@@ -14,6 +14,8 @@ export const offsets: Family = {
     'TxnOffsetCommit UNKNOWN_MEMBER_ID',
     'TxnOffsetCommit UNKNOWN_TOPIC_ID',
     'OffsetDelete GROUP_ID_NOT_FOUND',
+    'OffsetFetch -2',
+    'DescribeGroups Dead',
     'DeleteGroups NONE',
   ],
   async run(s) {
@@ -45,6 +47,7 @@ export const offsets: Family = {
       () => group.commitInTransaction(outsider, s.pick(basics)),
       () => group.deleteGroup(),
       () => group.listGroup(),
+      () => group.describeGroup(),
     ];
     for (let count = 0; count < 30; count++) await s.pick(actions)();
     // These come last, because they leave the brokers in different states.
@@ -53,10 +56,6 @@ export const offsets: Family = {
         group.commitInTransaction(
           outsider,
           async () => void (await group.deleteGroup('pending offsets')),
-        ),
-      () =>
-        commitUnusual(s, topic, [0], s.pick([-1, -2])).then(() =>
-          group.fetch([0], 'negative offset'),
         ),
       () =>
         s.step(
@@ -69,19 +68,14 @@ export const offsets: Family = {
   },
 };
 
-async function commitUnusual(
-  s: Sequence,
-  topic: Topic,
-  indexes: readonly number[],
-  offset?: number,
-): Promise<void> {
+async function commitUnusual(s: Sequence, topic: Topic, indexes: readonly number[]): Promise<void> {
   const committedMetadata = s.mostly('größe', null, '', 'x'.repeat(4096), 'x'.repeat(4097));
   // A refused commit creates a group in Kafka's memory, which reads see only after some later write.
   if (committedMetadata?.length === 4097)
     await new OffsetSteps(s, s.name('g'), topic).commit(outsider);
   const partitions = indexes.map((partitionIndex) => ({
     partitionIndex,
-    committedOffset: offset ?? s.pick([0, 7, 2 ** 40]),
+    committedOffset: s.pick([0, 7, 2 ** 40, -1, -2, -1_001]),
     committedLeaderEpoch: s.pick([-1, -5, 0, 1, 2 ** 31 - 1]),
     committedMetadata,
   }));

@@ -6,6 +6,43 @@ const migration = 'broker/coordinator/group/core/migration.ts';
 
 export const kafkaGroupMutants: readonly Mutant[] = [
   {
+    name: 'offsets/remove-negative-offset',
+    rule: 'negative-offsets-are-kept',
+    breaks:
+      'Committing a negative offset removes the offset, so a rewound group starts at the end.',
+    patches: [
+      {
+        file: 'broker/api/group/group-api.ts',
+        find: 'negativeOffset !== undefined && !isFormatKnown',
+        replace: 'negativeOffset !== undefined',
+      },
+    ],
+  },
+  {
+    name: 'offsets/load-negative-offset-as-zero',
+    rule: 'negative-offsets-are-kept',
+    breaks: 'A negative offset becomes 0 when its coordinator is loaded.',
+    patches: [
+      {
+        file: 'broker/coordinator/group/record-codec.ts',
+        find: 'negativeOffset ?? position.offset',
+        replace: 'position.offset',
+      },
+    ],
+  },
+  {
+    name: 'offsets/ignore-retention-time',
+    rule: 'offsets-outlast-retention',
+    breaks: 'An offset expires before the retention time of its commit.',
+    patches: [
+      {
+        file: 'broker/coordinator/group/core/offsets.ts',
+        find: '!isAbandoned || nowMs - committedAtMs <= ownMs',
+        replace: '!isAbandoned',
+      },
+    ],
+  },
+  {
     name: 'kafka-group/skip-join-barrier',
     rule: 'one-assignment-per-generation',
     breaks: 'A generation begins before every member has rejoined.',

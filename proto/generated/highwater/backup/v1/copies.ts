@@ -561,6 +561,8 @@ export interface OffsetCopy {
   readonly metadata: string;
   /** The leader epoch of the record before `offset`, or 0 if unknown. */
   readonly leaderEpoch: LeaderEpoch;
+  /** Replaces `offset`, if a Kafka client committed a negative one. From feature level 3. */
+  readonly negativeOffset?: number | undefined;
   /** The name of the principal that is charged for the group. */
   readonly owner: string;
 }
@@ -573,6 +575,7 @@ export const OffsetCopy = {
     if (message.offset !== 0) writeVarint64(writer.uint32(32), 'uint64', message.offset);
     if (message.metadata.length > 0) writer.uint32(42).string(message.metadata);
     if (message.leaderEpoch !== 0) writeVarint64(writer.uint32(48), 'uint64', message.leaderEpoch);
+    if (message.negativeOffset !== undefined) writeVarint64(writer.uint32(56), 'int64', message.negativeOffset);
     if (message.owner.length > 0) writer.uint32(122).string(message.owner);
     return writer;
   },
@@ -586,6 +589,7 @@ export const OffsetCopy = {
     let offset_: Offset = 0 as Offset;
     let metadata_: string = '';
     let leaderEpoch_: LeaderEpoch = 0 as LeaderEpoch;
+    let negativeOffset_: number | undefined = undefined;
     let owner_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -596,12 +600,13 @@ export const OffsetCopy = {
         case 32: offset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'offset'), 'offset'); break;
         case 42: metadata_ = countValue(reader.string()); break;
         case 48: leaderEpoch_ = applyBrand(makeLeaderEpoch, readVarint64(reader, 'uint64', 'leader_epoch'), 'leader_epoch'); break;
+        case 56: negativeOffset_ = readVarint64(reader, 'int64', 'negative_offset'); break;
         case 122: owner_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { group: group_, topicId: topicId_, partition: partition_, offset: offset_, metadata: metadata_, leaderEpoch: leaderEpoch_, owner: owner_ };
+    return { group: group_, topicId: topicId_, partition: partition_, offset: offset_, metadata: metadata_, leaderEpoch: leaderEpoch_, negativeOffset: negativeOffset_, owner: owner_ };
   },
   decode(bytes: Uint8Array): OffsetCopy {
     return decodeMessage('OffsetCopy', bytes, (reader) => OffsetCopy.read(reader, reader.len));

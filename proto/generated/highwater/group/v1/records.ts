@@ -690,6 +690,10 @@ export interface CommittedOffset {
   readonly metadata: string;
   /** Epoch milliseconds, by the coordinator's clock. */
   readonly committedAtMs: number;
+  /** Replaces the offset of `position`, if a Kafka client committed a negative one. From feature level 3. */
+  readonly negativeOffset?: number | undefined;
+  /** The retention time that the commit asked for, if any. From feature level 3. */
+  readonly retentionMs?: number | undefined;
 }
 
 export const CommittedOffset = {
@@ -697,6 +701,8 @@ export const CommittedOffset = {
     if (message.position !== undefined) Position.write(message.position, writer.uint32(10).fork()).ldelim();
     if (message.metadata.length > 0) writer.uint32(18).string(message.metadata);
     if (message.committedAtMs !== 0) writeVarint64(writer.uint32(24), 'uint64', message.committedAtMs);
+    if (message.negativeOffset !== undefined) writeVarint64(writer.uint32(32), 'int64', message.negativeOffset);
+    if (message.retentionMs !== undefined) writeVarint64(writer.uint32(40), 'uint64', message.retentionMs);
     return writer;
   },
   encode(message: CommittedOffset): readonly Uint8Array[] {
@@ -706,17 +712,21 @@ export const CommittedOffset = {
     let position_: Position | undefined = undefined;
     let metadata_: string = '';
     let committedAtMs_: number = 0;
+    let negativeOffset_: number | undefined = undefined;
+    let retentionMs_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: position_ = Position.read(reader, beginNested(reader)); break;
         case 18: metadata_ = countValue(reader.string()); break;
         case 24: committedAtMs_ = readVarint64(reader, 'uint64', 'committed_at_ms'); break;
+        case 32: negativeOffset_ = readVarint64(reader, 'int64', 'negative_offset'); break;
+        case 40: retentionMs_ = readVarint64(reader, 'uint64', 'retention_ms'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { position: position_, metadata: metadata_, committedAtMs: committedAtMs_ };
+    return { position: position_, metadata: metadata_, committedAtMs: committedAtMs_, negativeOffset: negativeOffset_, retentionMs: retentionMs_ };
   },
   decode(bytes: Uint8Array): CommittedOffset {
     return decodeMessage('CommittedOffset', bytes, (reader) => CommittedOffset.read(reader, reader.len));
