@@ -290,8 +290,24 @@ export class Admission {
   }
 
   /**
-   * Calls `close` when the client may have lost a right, and returns a function that unsubscribes.
-   * Streams need this. Unary requests do not, because their deadline ends them.
+   * Calls `cancel` if the credentials stop being valid. A listener must then end the request that they
+   * admitted, however long it meant to wait (rule sessions-end-with-credentials). Returns a function that
+   * unsubscribes, or undefined if they are valid for good.
+   */
+  watchCredentials(
+    credentials: Credentials,
+    cancel: (error: HighwaterError) => void,
+  ): (() => void) | undefined {
+    // Not UNAUTHENTICATED, because the request may have taken effect, and the client may have newer ones.
+    const message = "the client's credentials expired or changed during the request; sign in again";
+    return this.#access.watchCredentials(credentials, () =>
+      cancel(new HighwaterError('CONNECTION_LOST', message)),
+    );
+  }
+
+  /**
+   * Like `watchCredentials`, but also calls `close` when the client may have lost a right. Streams need
+   * this. A unary request that waits checks its rights again afterwards.
    */
   watchPermissions(
     { principal }: Caller,

@@ -104,9 +104,17 @@ export class AccessControl {
     return principal;
   }
 
-  /** Calls `onRevoked` if the client's credentials change or it may have lost a right. Returns a function that unsubscribes. */
+  /**
+   * Calls `onEnded` once if the credentials expire, are revoked or get other roles. Returns a function
+   * that unsubscribes, or undefined if that cannot happen.
+   */
+  watchCredentials(credentials: Credentials, onEnded: () => void): (() => void) | undefined {
+    return this.#authenticator.watch?.(credentials, onEnded);
+  }
+
+  /** Like `watchCredentials`, but also calls `onRevoked` if the client may have lost a right. */
   watch(principal: Principal, credentials: Credentials, onRevoked: () => void): () => void {
-    const unwatchCredentials = this.#authenticator.watch?.(credentials, onRevoked);
+    const unwatchCredentials = this.watchCredentials(credentials, onRevoked);
     const unwatchAcls = this.authorizer.watch(principal, 'revoked', onRevoked);
     return () => {
       unwatchCredentials?.();

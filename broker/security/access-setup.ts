@@ -46,7 +46,11 @@ export function createAccessControl(
     logger,
   });
   logins.refreshKeys();
-  dependencies.onReload(() => logins.refreshKeys());
+  // This runs after the tokens file's own listener, and a SASL login may have a token from that file.
+  dependencies.onReload(() => {
+    logins.notifyRevoked();
+    logins.refreshKeys();
+  });
   return new AccessControl(logins, cluster.image, audit, config.listeners);
 }
 

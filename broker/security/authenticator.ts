@@ -58,7 +58,7 @@ export interface Authenticator {
   find(name: string, source: string): readonly Identity[];
   /**
    * Calls `onChanged` once if the credentials are revoked or their identity changes, so that
-   * long-lived streams can be closed. Returns a function that stops watching. Absent if identities
+   * streams and waiting requests can be ended. Returns a function that stops watching. Absent if identities
    * never change.
    */
   watch?(credentials: Credentials, onChanged: () => void): () => void;

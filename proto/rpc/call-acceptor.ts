@@ -68,24 +68,32 @@ export class CallAcceptor {
       const context = this.#createContext(
         call,
         transport,
-        abort.signal,
+        { signal: abort.signal, cancel: (error) => unary.cancel(error) },
         this.#unaryTimeoutMs(call),
       );
       const memory = this.#requestMemory.open(call.remote, call.owner);
       const options = { ...shared, context, memory, clock: this.#options.clock };
-      const unary = new ServerUnary(entry.method, entry.handler, transport, options);
-      this.#open.set(unary, { cancel: (error) => unary.cancel(error), abort });
+      const unary: ServerUnary<unknown, unknown> = new ServerUnary(
+        entry.method,
+        entry.handler,
+        transport,
+        options,
+      );
+      this.#open.set(unary, { cancel: context.cancel, abort });
       return unary;
     }
     const context = this.#createContext(
       call,
       transport,
-      abort.signal,
+      { signal: abort.signal, cancel: (error) => stream.cancel(error) },
       call.timeoutMs ?? Number.POSITIVE_INFINITY,
     );
-    const stream = new ServerStream(entry.method, transport, { ...shared, context });
+    const stream: ServerStream<unknown, unknown> = new ServerStream(entry.method, transport, {
+      ...shared,
+      context,
+    });
     this.#open.set(stream, {
-      cancel: (error) => stream.cancel(error),
+      cancel: context.cancel,
       onStopping: () => stream.onStopping(),
       abort,
     });
@@ -121,7 +129,7 @@ export class CallAcceptor {
   #createContext(
     call: IncomingCall,
     transport: ServerTransport,
-    signal: AbortSignal,
+    { signal, cancel }: Pick<RpcCallContext, 'signal' | 'cancel'>,
     timeoutMs: number,
   ): RpcCallContext {
     const { headers, remote, listener, connectionClosed, certificateSubject } = call;
@@ -132,6 +140,7 @@ export class CallAcceptor {
       connectionClosed,
       certificateSubject,
       signal,
+      cancel,
       timeoutMs,
       lane: transport.lane,
     };

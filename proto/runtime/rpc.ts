@@ -114,6 +114,8 @@ export interface RpcCallContext {
   readonly certificateSubject: string | undefined;
   /** Aborts when the client disconnects or cancels, or when the deadline passes. */
   readonly signal: AbortSignal;
+  /** Ends the call with this error, without waiting for its handler, and aborts `signal`. */
+  readonly cancel: (error: HighwaterError) => void;
   /** Milliseconds from the start of the call until the client's or the server's deadline. */
   readonly timeoutMs: number;
   /** The caller's share of the event loop (rule fair-event-loop). */

@@ -84,7 +84,7 @@ export class MembershipApi {
       // The group outlives the request buffer.
       return { name, metadata: copyUnpooled(metadata) };
     });
-    return classic.join(
+    const view = await classic.join(
       group,
       {
         ...request,
@@ -96,12 +96,17 @@ export class MembershipApi {
       },
       this.#classicCaller(context),
     );
+    // The right may have been revoked during the wait.
+    this.#authorize(context, group);
+    return view;
   }
 
   /** Resolves to a classic member's assignment, once the leader has sent it. */
   async sync(context: RequestContext, group: string, request: ClassicSync): Promise<ClassicView> {
     const { classic } = this.#coordinator(context, group);
-    return classic.sync(group, request, this.#classicCaller(context));
+    const view = await classic.sync(group, request, this.#classicCaller(context));
+    this.#authorize(context, group);
+    return view;
   }
 
   /** Extends a classic member's session. Fails with REBALANCE_IN_PROGRESS if it must rejoin. */

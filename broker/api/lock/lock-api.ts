@@ -61,11 +61,8 @@ export class LockApi {
     checkClientName('claim ID', request.claimId, 1);
     checkClientName('client ID', request.clientId, 0);
     const coordinator = await this.#coordinatorOf(context, 'write', request.name);
-    return this.#options.admission.statePools.whileWaiting(context.principal, 0, () =>
-      coordinator.acquire(
-        { ...request, principal: context.principal.name },
-        this.#wait(context, request.maxWaitMs),
-      ),
+    return this.#wait(context, 'write', request, (wait) =>
+      coordinator.acquire({ ...request, principal: context.principal.name }, wait),
     );
   }
 
@@ -118,8 +115,8 @@ export class LockApi {
     request: { readonly name: string; readonly knownToken: bigint; readonly maxWaitMs: number },
   ): Promise<LockClaimState | undefined> {
     const coordinator = await this.#coordinatorOf(context, 'describe', request.name);
-    return this.#options.admission.statePools.whileWaiting(context.principal, 0, () =>
-      coordinator.watch(request.name, request.knownToken, this.#wait(context, request.maxWaitMs)),
+    return this.#wait(context, 'describe', request, (wait) =>
+      coordinator.watch(request.name, request.knownToken, wait),
     );
   }
 
@@ -171,11 +168,19 @@ export class LockApi {
     return this.#options.lockCoordinators.of(name);
   }
 
-  #wait(context: RequestContext, maxWaitMs: number): LockWait {
-    const { clock } = this.#options;
-    return {
-      deadlineMs: Math.min(clock.now() + maxWaitMs, responseDeadline(context, clock)),
-      signal: context.signal,
-    };
+  /** Runs a long poll, and withholds its result if the client has lost the right meanwhile. */
+  async #wait<Result>(
+    context: RequestContext,
+    operation: 'write' | 'describe',
+    { name, maxWaitMs }: { readonly name: string; readonly maxWaitMs: number },
+    poll: (wait: LockWait) => Promise<Result>,
+  ): Promise<Result> {
+    const { admission, clock } = this.#options;
+    const deadlineMs = Math.min(clock.now() + maxWaitMs, responseDeadline(context, clock));
+    const result = await admission.statePools.whileWaiting(context.principal, 0, () =>
+      poll({ deadlineMs, signal: context.signal }),
+    );
+    authorizeLock(admission, context, operation, name);
+    return result;
   }
 }

@@ -19,7 +19,7 @@ import { registerDeliveryService } from './delivery-service.ts';
 import { registerFetchService } from './fetch-service.ts';
 import { registerGroupService } from './group-service.ts';
 import { registerLockService } from './lock-service.ts';
-import { type BrokerIdentity, MethodRouter } from './method-router.ts';
+import { type BrokerIdentity, MethodRouter, type UnaryOptions } from './method-router.ts';
 import { registerProduceService } from './produce-service.ts';
 import { registerQueueService } from './queue-service.ts';
 import { registerTransactionService } from './transaction-service.ts';
@@ -74,7 +74,9 @@ function registerAdminService(router: MethodRouter, { admin, access, nodes }: Br
   const registerChange = <Kind extends ClusterChangeKind>(
     kind: Kind,
     method: UnaryMethod<AdminChange<Kind>, AdminChangeResult<Kind>>,
-  ): void => router.unary(method, (context, request) => admin.change(context, kind, request));
+    options?: UnaryOptions,
+  ): void =>
+    router.unary(method, (context, request) => admin.change(context, kind, request), options);
   registerChange('createTopic', adminService.createTopic);
   registerChange('deleteTopic', adminService.deleteTopic);
   registerChange('alterTopic', adminService.alterTopic);
@@ -89,7 +91,7 @@ function registerAdminService(router: MethodRouter, { admin, access, nodes }: Br
   registerChange('transferController', adminService.transferController);
   registerChange('finalizeFeatures', adminService.finalizeFeatures);
   registerChange('alterAcls', adminService.alterAcls);
-  registerChange('alterUser', adminService.alterUser);
+  registerChange('alterUser', adminService.alterUser, { outlivesCredentials: true });
   registerChange('alterQuota', adminService.alterQuota);
   router.unary(adminService.listAcls, (context, filter) => access.listAcls(context, filter));
   router.unary(adminService.listUsers, async (context) => ({

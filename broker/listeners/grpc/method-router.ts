@@ -1,6 +1,7 @@
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { withRequestLimits } from '../../../proto/protobuf/codec-runtime.ts';
 import { checkCallTarget } from '../../../proto/rpc/call-target.ts';
+import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import { attributeActivity } from '../../../proto/runtime/activity.ts';
 import {
   methodLabel,
@@ -17,6 +18,11 @@ import { sessionBytes } from '../../cluster/state-pools.ts';
 export interface BrokerIdentity {
   readonly clusterId: string;
   readonly nodeId: NodeId;
+}
+
+export interface UnaryOptions {
+  /** Lets a call finish that may itself end its caller's session, such as the change of a password. */
+  readonly outlivesCredentials?: boolean;
 }
 
 /** How a streaming method maps to an API session. */
@@ -42,12 +48,17 @@ export class MethodRouter {
   unary<Request, Response>(
     method: UnaryMethod<Request, Response>,
     handle: (context: RequestContext, request: Request) => Promise<NoInfer<Response>>,
+    { outlivesCredentials = false }: UnaryOptions = {},
   ): void {
     const name = methodLabel(method);
     const limited = { ...method, request: withRequestLimits(method.request) };
-    this.#registry.unary(limited, (request, call) =>
-      this.#admission.serve(name, this.#accept(call), (context) => handle(context, request)),
-    );
+    this.#registry.unary(limited, (request, call) => {
+      const response = this.#admission.serve(name, this.#accept(call), (context) =>
+        handle(context, request),
+      );
+      if (!outlivesCredentials) this.#cancelIfRevoked(call, response);
+      return response;
+    });
   }
 
   stream<WireRequest, WireResponse, Request, Response>(
@@ -93,6 +104,18 @@ export class MethodRouter {
         },
       };
     });
+  }
+
+  #cancelIfRevoked(call: RpcCallContext, response: Promise<unknown>): void {
+    let unwatch = this.#admission.watchCredentials(call, call.cancel);
+    if (unwatch === undefined) return;
+    // A write can wait long after its client has left, and must not retain the call (rule waiting-writes).
+    const stop = (): void => {
+      unwatch?.();
+      unwatch = undefined;
+    };
+    listenForAbort(call.signal, stop);
+    response.then(stop, stop);
   }
 
   /** Throws if the client meant to reach another cluster or node at this address. */

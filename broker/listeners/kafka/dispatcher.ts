@@ -23,7 +23,7 @@ import { DeadlineTimer } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import type { IncomingRequest } from '../../api/admission.ts';
 import { itemsPerStep, nextTurn, type RequestContext } from '../../api/request.ts';
-import type { Principal } from '../../security/authenticator.ts';
+import type { Credentials, Principal } from '../../security/authenticator.ts';
 import { encodeVersionFallback } from './api-versions.ts';
 import type { KafkaContext, KafkaPeer, KafkaRouter, Route } from './router.ts';
 import type { SaslOptions, SaslSession } from './sasl-session.ts';
@@ -54,7 +54,7 @@ interface Call {
 
 /** A request that is not pipelined, from its start to its response. */
 interface RunningRequest {
-  readonly name: string;
+  readonly route: Route;
   readonly deadlineMs: number;
   readonly abort: AbortController;
   reject(error: HighwaterError): void;
@@ -80,6 +80,8 @@ export class Dispatcher {
   #running: RunningRequest | undefined;
   /** Serves one request after another, for handlers with `releasesSignal`, until it aborts. */
   #sharedAbort: AbortController | undefined;
+  /** The credentials of the latest request. One watch serves all the requests of a session. */
+  #watched: { credentials: Credentials; unwatch: (() => void) | undefined } | undefined;
 
   constructor(options: DispatcherOptions, peer: KafkaPeer, origin: Origin) {
     this.#options = options;
@@ -88,6 +90,7 @@ export class Dispatcher {
     this.#deadlineTimer = new DeadlineTimer(options.clock, () => this.#checkDeadline());
     listenForAbort(peer.closed, () => {
       this.#deadlineTimer.cancel();
+      this.#watch(undefined);
       this.#abortRunning(HighwaterError.from(peer.closed.reason));
     });
   }
@@ -162,16 +165,12 @@ export class Dispatcher {
     const abort = reusesSignal
       ? (this.#sharedAbort ??= new AbortController())
       : new AbortController();
-    return this.#admit(call, abort.signal, async (context) => {
+    return this.#admit(call, abort.signal, async (context, credentials) => {
       this.#deadlineTimer.arm(context.deadlineMs);
+      this.#watch(credentials);
       try {
         return await new Promise<Response>((resolve, reject) => {
-          this.#running = {
-            name: call.route.api.name,
-            deadlineMs: context.deadlineMs,
-            abort,
-            reject,
-          };
+          this.#running = { route: call.route, deadlineMs: context.deadlineMs, abort, reject };
           Promise.resolve(serve(call, context)).then(resolve, reject);
         });
       } catch (thrown) {
@@ -184,10 +183,28 @@ export class Dispatcher {
 
   #checkDeadline(): void {
     if (this.#running === undefined) return;
-    const { name, deadlineMs } = this.#running;
+    const { route, deadlineMs } = this.#running;
+    const { name } = route.api;
     if (this.#options.clock.now() < deadlineMs) this.#deadlineTimer.arm(deadlineMs);
     else
       this.#abortRunning(new HighwaterError('DEADLINE_EXCEEDED', `the ${name} request timed out`));
+  }
+
+  /**
+   * Fails the request that is running when these credentials end. The connection stays open, so that a
+   * client whose session has only expired can authenticate again. Any other request then closes it.
+   */
+  #watch(credentials: Credentials | undefined): void {
+    if (credentials === this.#watched?.credentials) return;
+    this.#watched?.unwatch?.();
+    this.#watched = credentials && {
+      credentials,
+      unwatch: this.#options.admission.watchCredentials(credentials, (error) => {
+        this.#watched = undefined;
+        const handler = this.#running?.route.handler;
+        if (!handler?.isPublic && !handler?.outlivesCredentials) this.#abortRunning(error);
+      }),
+    };
   }
 
   #abortRunning(error: HighwaterError): void {
@@ -199,7 +216,7 @@ export class Dispatcher {
   #admit(
     { route: { api, handler, label }, header, request }: Call,
     signal: AbortSignal,
-    run: (context: KafkaContext) => Promise<Response>,
+    run: (context: KafkaContext, credentials: Credentials | undefined) => Promise<Response>,
   ): Promise<Response> {
     const { admission, clock } = this.#options;
     const { connection, listener, lane } = this.#origin;
@@ -210,17 +227,20 @@ export class Dispatcher {
       principal,
       deadlineMs,
     }: Pick<RequestContext, 'principal' | 'deadlineMs'>): Promise<Response> =>
-      run({
-        principal,
-        connection,
-        listener,
-        deadlineMs,
-        signal,
-        lane,
-        peer,
-        version: header.version,
-        clientId: header.clientId ?? '',
-      });
+      run(
+        {
+          principal,
+          connection,
+          listener,
+          deadlineMs,
+          signal,
+          lane,
+          peer,
+          version: header.version,
+          clientId: header.clientId ?? '',
+        },
+        credentials,
+      );
     if (!handler.isPublic) peer.sasl.requireSlot();
     if (credentials !== undefined)
       return admission.serve(

@@ -55,6 +55,8 @@ export interface KafkaHandler<Api extends KafkaApi> {
   timeoutMs?(request: RequestOf<Api>): number;
   /** Also serves unauthenticated clients. The handler must not call the broker API for them. */
   readonly isPublic?: boolean;
+  /** Lets a request finish that may itself end its caller's session, such as the change of a password. */
+  readonly outlivesCredentials?: boolean;
   /** Offers fewer versions than the API's table describes. */
   readonly maxVersion?: number;
   /**

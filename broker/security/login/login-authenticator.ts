@@ -62,7 +62,7 @@ export class LoginAuthenticator implements Authenticator {
         ...options,
         config: options.oidc,
         queue: this.#queue,
-        onKeysLoaded: () => this.#notifyRevoked(),
+        onKeysLoaded: () => this.notifyRevoked(),
       });
   }
 
@@ -112,27 +112,31 @@ export class LoginAuthenticator implements Authenticator {
     const login = credentials.login ?? this.#cached(credentials.headers['authorization']);
     if (login === undefined) return tokensFile.watch?.(credentials, onChanged) ?? (() => undefined);
     const unwatch = (): void => {
-      timer.cancel();
+      timer?.cancel();
       this.#watches.delete(notify);
     };
     const notify = (): void => {
       unwatch();
       onChanged();
     };
-    const timer = clock.after(
-      Math.min(Math.max(0, login.expiresAtMs - clock.now()), maxWatchMs),
-      notify,
-    );
+    const timer = Number.isFinite(login.expiresAtMs)
+      ? clock.after(Math.min(Math.max(0, login.expiresAtMs - clock.now()), maxWatchMs), notify)
+      : undefined;
     this.#watches.set(notify, login);
     return unwatch;
   }
 
-  /** Ends the streams of users who were deleted or have a new password. */
+  /** Ends the streams and requests of users who were deleted or have a new password. */
   onMetadataChanged(): void {
     const { users } = this.#options.image();
     if (users === this.#watchedUsers) return;
     this.#watchedUsers = users;
-    this.#notifyRevoked();
+    this.notifyRevoked();
+  }
+
+  /** Tells the watchers of logins that no longer hold. Call it after the tokens file has been reloaded. */
+  notifyRevoked(): void {
+    for (const [notify, login] of this.#watches) if (login.isRevoked()) notify();
   }
 
   /** Downloads the OIDC provider's keys in the background. */
@@ -236,9 +240,5 @@ export class LoginAuthenticator implements Authenticator {
 
   #holds(login: Login): boolean {
     return this.#options.clock.now() < login.expiresAtMs && !login.isRevoked();
-  }
-
-  #notifyRevoked(): void {
-    for (const [notify, login] of this.#watches) if (login.isRevoked()) notify();
   }
 }

@@ -14,6 +14,7 @@ function call(credentials: {
     remote: '127.0.0.1:1',
     certificateSubject,
     signal: new AbortController().signal,
+    cancel: () => undefined,
     timeoutMs: 1_000,
     lane: schedulerOf(nodeClock).background,
   };

@@ -40,6 +40,7 @@ import type * as DamagedQuorum from '../../sim/scenarios/damaged-quorum.ts';
 import type * as Degraded from '../../sim/scenarios/degraded-brokers.ts';
 import type * as Descriptors from '../../sim/scenarios/descriptors.ts';
 import type * as Distant from '../../sim/scenarios/distant-nodes.ts';
+import type * as EndedSessions from '../../sim/scenarios/ended-sessions.ts';
 import type * as FeatureLevels from '../../sim/scenarios/feature-levels.ts';
 import type * as SessionModel from '../../sim/scenarios/fetch-session-model.ts';
 import type * as FetchSessions from '../../sim/scenarios/fetch-sessions.ts';
@@ -637,6 +638,11 @@ export const harnesses: readonly Harness[] = [
   scenarioHarness<typeof Authority>('access', 'test/sim/scenarios/authority.ts', [
     (module) => module.expectRouteStops('write topic dead', 'grant'),
     (module) => module.expectSeparateRequestIds(),
+  ]),
+  scenarioHarness<typeof EndedSessions>('session', 'test/sim/scenarios/ended-sessions.ts', [
+    (module) => module.expectNotServed('Kafka fetch', 'its token is removed'),
+    (module) => module.expectNotServed('gRPC fetch', 'its token is removed'),
+    (module) => module.expectNotServed('Kafka join', 'its SASL session expires'),
   ]),
   scenarioHarness<typeof Connections>('access', 'test/proto/runtime/node/connection-rules.ts', [
     async (module) => {

@@ -42,6 +42,8 @@ export class SimNode extends VirtualNode {
   readonly overrides = new Map<string, string>();
   readonly #world: World;
   readonly #options: SimNodeOptions;
+  readonly #files = new Map<string, string>();
+  #reloadListeners: (() => void)[] = [];
   #disks = 0;
   #damagedDisk: number | undefined;
 
@@ -126,6 +128,12 @@ export class SimNode extends VirtualNode {
     damageLogTails(this.disk, kind);
   }
 
+  /** Writes a file that a setting names. A running node reloads it, as on SIGHUP. */
+  writeFile(path: string, text: string): void {
+    this.#files.set(path, text);
+    if (this.running !== undefined) for (const reload of this.#reloadListeners) reload();
+  }
+
   jumpWall(ms: number): void {
     this.clock?.jumpWall(ms);
   }
@@ -164,7 +172,13 @@ export class SimNode extends VirtualNode {
 
   /** Starts the complete node, with Kafka's listener, ACLs and metrics. */
   protected override startProcess(config: NodeConfig, runtime: NodeRuntime): Promise<RunningNode> {
-    const complete = { ...runtime, createHttpServer: () => noopHttpServer, readText: () => '' };
+    this.#reloadListeners = [];
+    const complete: NodeRuntime = {
+      ...runtime,
+      createHttpServer: () => noopHttpServer,
+      readText: (path) => this.#files.get(path) ?? '',
+      onReload: (listener) => this.#reloadListeners.push(listener),
+    };
     return startNode(config, complete, new AbortController().signal, startConsole);
   }
 

@@ -51,6 +51,7 @@ export function registerUserAdmin(router: KafkaRouter, { access, admin }: Broker
   });
 
   router.register(alterUserScramCredentialsApi, {
+    outlivesCredentials: true,
     handle: async (context, request) => ({
       results: await runItems(context, alterationsByUser(request), {
         nameOf: ([user]) => user,

@@ -5,9 +5,13 @@ import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vite
 import { createAccessControl } from '../../../../broker/security/access-setup.ts';
 import { authenticationPolicy } from '../../../../broker/security/login/policy.ts';
 import { firstSaslStep } from '../../../../broker/security/login/sasl-mechanisms.ts';
+import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
+import { fetchApi } from '../../../../proto/kafka/messages/records.ts';
+import { alterUserScramCredentialsApi } from '../../../../proto/kafka/messages/security.ts';
 import { emptyImage } from '../../../../proto/metadata/image.ts';
 import { formatBasicCredentials } from '../../../../proto/security/authorization-header.ts';
 import { freePorts } from '../../../../tools/testing/free-ports.ts';
+import { acl } from '../../../support/acls.ts';
 import type { KafkaTestClient } from '../../../support/kafka-client.ts';
 import { singleNodeConfig, startSingleNode } from '../../main/single-node.ts';
 import { IdentityProvider } from './identity-provider.ts';
@@ -100,6 +104,44 @@ describe('passwords', () => {
       });
     },
   );
+
+  it.each(['deleted', 'given a new one'])(
+    'stop working in a waiting fetch when the user is %s',
+    async (change) => {
+      const { users, quotas } = node.root.admin;
+      await users.set('berta', { password });
+      using kafka = await node.connectKafka();
+      await signInPlain(kafka, 'berta');
+      // It would wait for a megabyte, and collect what is written meanwhile.
+      const topics = [{ topic: 'orders', partitions: [{ partitionMaxBytes: 2 ** 20 }] }];
+      const response = kafka.send(fetchApi, 4, { maxWaitMs: 60_000, minBytes: 2 ** 20, topics });
+      await expect
+        .poll(async () => (await quotas.usage(1)).state)
+        .toContainEqual(expect.objectContaining({ principal: 'User:berta', kind: 'sessions' }));
+      await (change === 'deleted'
+        ? users.delete('berta')
+        : users.set('berta', { password: 'another one' }));
+      await using producer = node.root.producer();
+      await producer.send({ topic: 'orders', value: 'secret' });
+      expect((await response).responses[0]?.partitions).toMatchObject([
+        { errorCode: kafkaErrors.OFFSET_NOT_AVAILABLE },
+      ]);
+    },
+  );
+
+  it('can be changed by their own user, who gets the response', async () => {
+    const { users, acls } = node.root.admin;
+    await acls.alter({ add: [acl('alter cluster', { principal: 'User:carla' })] });
+    await users.set('carla', { password });
+    using kafka = await node.connectKafka();
+    await signInPlain(kafka, 'carla');
+    const deletions = [1, 2].map((mechanism) => ({ name: 'carla', mechanism }));
+    const { results } = await kafka.send(alterUserScramCredentialsApi, 0, { deletions });
+    expect(results).toMatchObject([{ errorCode: 0 }]);
+    await users.set('carla', { password });
+    await using client = await node.connect({ user: 'carla', password });
+    await client.admin.users.set('carla', { password: 'another one' });
+  });
 
   it('stop working in the live feed of a controller-only node', { tags: 'slow' }, async () => {
     const folder = mkdtempSync(join(tmpdir(), 'highwater-controller-'));

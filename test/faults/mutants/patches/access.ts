@@ -15,6 +15,50 @@ export const accessMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'session/kafka-request-outlives-credentials',
+    rule: 'sessions-end-with-credentials',
+    breaks: 'A Kafka request goes on waiting after its session has ended.',
+    patches: [
+      {
+        file: 'broker/listeners/kafka/dispatcher.ts',
+        find: 'this.#watch(credentials);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'session/unary-call-outlives-credentials',
+    rule: 'sessions-end-with-credentials',
+    breaks: 'A gRPC long poll goes on waiting after its session has ended.',
+    patches: [
+      {
+        file: 'broker/listeners/grpc/method-router.ts',
+        find: 'if (!outlivesCredentials)',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'session/sasl-login-outlives-tokens-file',
+    rule: 'sessions-end-with-credentials',
+    breaks: 'Removing a token from the tokens file does not end the requests of its SASL sessions.',
+    patches: [
+      { file: 'broker/security/access-setup.ts', find: 'logins.notifyRevoked();', replace: '' },
+    ],
+  },
+  {
+    name: 'session/request-outlives-expiry',
+    rule: 'sessions-end-with-credentials',
+    breaks: 'A request goes on waiting after its session has expired.',
+    patches: [
+      {
+        file: 'broker/security/login/login-authenticator.ts',
+        find: 'Number.isFinite(login.expiresAtMs)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
     name: 'access/ignore-denials',
     rule: 'acls-are-enforced',
     breaks: 'An allowance overrides a denial.',
