@@ -62,6 +62,8 @@ export interface IncomingRequest
   readonly credentials: Credentials;
   /** Aborts when the connection closes. Without it, the connection does not count towards a quota. */
   readonly connectionClosed?: AbortSignal | undefined;
+  /** Whether it is of a kind that an operator needs to check the cluster or to raise a limit. */
+  readonly isAdministrative?: boolean;
   readonly timeoutMs: number;
 }
 
@@ -141,10 +143,24 @@ export class Admission {
     credentials,
     connection,
     connectionClosed,
-  }: Pick<IncomingRequest, 'credentials' | 'connection' | 'connectionClosed'>): Principal {
+    isAdministrative = false,
+  }: Pick<
+    IncomingRequest,
+    'credentials' | 'connection' | 'connectionClosed' | 'isAdministrative'
+  >): Principal {
     const principal = this.#access.authenticate(credentials, connection, connectionClosed);
-    if (connectionClosed !== undefined) this.quotas.admitConnection(principal, connectionClosed);
+    if (connectionClosed !== undefined)
+      this.quotas.admitConnection(
+        principal,
+        connectionClosed,
+        isAdministrative && this.mayAlterQuotas(principal),
+      );
     return principal;
+  }
+
+  /** No quota holds up the administrative requests of such a principal, so that it can repair one. */
+  mayAlterQuotas(principal: Principal): boolean {
+    return this.#authorizer.allows(principal, 'alter-configs', { kind: 'cluster' });
   }
 
   /** The principal that requests with these credentials would have, if any. */

@@ -70,15 +70,15 @@ export class Quotas {
     ).filter(({ max }) => max < Number.POSITIVE_INFINITY);
   }
 
-  /** The account for a principal's request time. The super-user is never delayed. */
-  payerOf(principal: Principal): Payer {
+  /** The account for a principal's request time. The super-user and an exempt call are never delayed. */
+  payerOf(principal: Principal, isExempt = false): Payer {
     const { principals, quotas } = this.#options.traffic;
     const { name, source, isSuperUser = false } = principal;
     return {
       name,
       isTrusted: isSuperUser,
       delayMs: () =>
-        source === 'super-user' ? undefined : this.#request.bucketOf(principal)?.waitMs,
+        isExempt || source === 'super-user' ? undefined : this.#request.bucketOf(principal)?.waitMs,
       charge: (usedMs, nowMs) => {
         principals.charge(name, usedMs, nowMs);
         this.#request.charge(principal, usedMs);
@@ -91,14 +91,15 @@ export class Quotas {
 
   /**
    * Counts a connection until `closed` aborts, or throws OVERLOADED if it is one too many. The
-   * super-user is exempt, so that it can always repair a quota.
+   * super-user is exempt. So is a call with `isExempt`, but not the other calls on its connection.
    */
-  admitConnection({ name, isSuperUser }: Principal, closed: AbortSignal): void {
+  admitConnection({ name, isSuperUser }: Principal, closed: AbortSignal, isExempt = false): void {
     const { connections } = this.#options.traffic.principals;
     const open = connections.get(name) ?? new Set();
     if (open.has(closed) || closed.aborted) return;
     const limit = limitOf(this.#options, name, 'connections');
     if (open.size >= limit && isSuperUser !== true) {
+      if (isExempt) return;
       this.#options.traffic.quotas.refusals++;
       throw new HighwaterError(
         'OVERLOADED',

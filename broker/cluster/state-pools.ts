@@ -13,8 +13,10 @@ import {
   usedRatio,
 } from '../../proto/model/limits/client-state.ts';
 import { type LimitUsage, limitRatio } from '../../proto/model/limits/limit-usage.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
 
 interface StatePoolsOptions extends Pick<StatePoolOptions, 'image' | 'heapBytes'> {
@@ -31,6 +33,7 @@ export class StatePools {
   /** Totals since the broker started. */
   readonly refusals = new Map<StateKind, number>();
   readonly #sessions: StatePool;
+  readonly #reservedStreams = new MemoryBudget(limits.maxReservedStreams);
   readonly #options: StatePoolsOptions;
   readonly #pools = new Set<StatePool>();
   readonly #log: RateLimitedLogger;
@@ -77,6 +80,21 @@ export class StatePools {
   /** Opens an empty account for a stream, a watch or a share session. */
   openSession({ name }: { readonly name: string }): StateAccount {
     return new StateAccount(this.#sessions, name);
+  }
+
+  /**
+   * Charges an open stream, or throws OVERLOADED. An administrative one that does not fit is put in a
+   * reserve outside the pool, which no lowered quota can take away.
+   */
+  openStream(principal: { readonly name: string }, isAdministrative: boolean): { close(): void } {
+    if (isAdministrative && this.#sessions.roomOf(principal.name) < sessionBytes.call) {
+      const reserved = this.#reservedStreams.open(principal.name, principal);
+      if (reserved.hasRoom) {
+        reserved.charge(1);
+        return reserved;
+      }
+    }
+    return this.openSession(principal).reserve(sessionBytes.call);
   }
 
   /** Charges a request for as long as it waits. Rejects with OVERLOADED if there is no room for it. */

@@ -13,6 +13,7 @@ import {
 import type { LimitUsage } from '../../proto/model/limits/limit-usage.ts';
 import { type Address, formatHostPort } from '../../proto/model/network/host-port.ts';
 import type { NamedAddress } from '../../proto/model/network/listeners.ts';
+import { isAdministrative } from '../../proto/rpc/administration.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
@@ -26,6 +27,7 @@ import { NodeReadiness } from '../cluster/readiness.ts';
 import { checkQuorumAddresses, type NodeConfig } from '../config/node-settings.ts';
 import type { Scrape } from '../listeners/http/monitoring-routes.ts';
 import type { AccessControl } from '../security/access-control.ts';
+import type { Principal } from '../security/authenticator.ts';
 import type { PasswordsOptions } from '../security/login/passwords.ts';
 import { type ListenerPolicies, listenerPolicies } from '../security/login/policy.ts';
 import { DataDirectory, type DirectoryIdentity } from '../storage/data-directory.ts';
@@ -357,13 +359,16 @@ class NodeLifecycle {
       () => readiness.isReady,
       (call) => {
         const principal = access.signIn(call, call.remote, policyOf(call.listener));
-        return principal instanceof Promise
-          ? principal.then((verified) => quotas.payerOf(verified))
-          : quotas.payerOf(principal);
+        const payerOf = (verified: Principal) =>
+          admission.quotas.payerOf(
+            verified,
+            isAdministrative(call.path) && admission.mayAlterQuotas(verified),
+          );
+        return principal instanceof Promise ? principal.then(payerOf) : payerOf(principal);
       },
     );
     const api = this.#broker.serve(this.#rpc);
-    const { quotas } = api.admission;
+    const { admission } = api;
     this.#frontends.serveKafka(this.#rpc, api, access, policyOf);
     const port = await this.#rpc.listen(config.listen.host, config.listen.port);
     return config.advertisedListen ?? { host: config.listen.host, port };

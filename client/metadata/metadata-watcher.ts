@@ -5,6 +5,9 @@
  * that it is stale, or a request times out. It sends nothing while all is well: components call
  * `requestUpdate` when they see a problem, which also checks that the broker is alive.
  *
+ * While no broker has room for its stream, it polls after each refusal. An operator can then still
+ * connect, and raise the limit (rule administration-has-room).
+ *
  * Invariant: the view never goes backwards, whichever broker it comes from (rule client-epochs-never-decrease).
  */
 import {
@@ -15,6 +18,7 @@ import {
 } from '../../proto/generated/highwater/v1/metadata.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
+import { revision } from '../../proto/model/offset.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
@@ -55,8 +59,8 @@ export class MetadataWatcher {
   readonly #stalePolicy = new StaleBrokerPolicy();
   #lastError: HighwaterError | undefined;
   #lastResponder: string | undefined;
-  /** The broker tried last, if it rejected the credentials. */
-  #deniedBy: string | undefined;
+  /** The broker tried last, if it rejected the credentials or had no room for the stream. */
+  #refusedBy: string | undefined;
   /** Denials by address, collected until any broker sends metadata. */
   readonly #firstDenials = new Map<string, HighwaterError>();
   #isClosed = false;
@@ -103,10 +107,10 @@ export class MetadataWatcher {
 
   /**
    * The best address for a request that any broker can serve: the watched broker, or else one that
-   * rejected the credentials and will give the request the same clear error.
+   * refused the stream, and will either serve the request or give it the same clear error.
    */
   get address(): string | undefined {
-    return this.#subscription?.address ?? this.#deniedBy;
+    return this.#subscription?.address ?? this.#refusedBy;
   }
 
   /** The broker to try after `address` has failed. */
@@ -165,11 +169,40 @@ export class MetadataWatcher {
       metadataService.watchMetadata,
       {
         onMessage: (fragment) => this.#onFragment(subscription, fragment),
-        onClose: (error) => this.#onClose(subscription, error),
+        onClose: (error) => {
+          const isLastBroker = this.#failures + 1 >= this.#rotation.addresses.length;
+          if (error?.code === 'OVERLOADED' && isLastBroker) void this.#poll(subscription, error);
+          else this.#onClose(subscription, error);
+        },
       },
       { headers: this.#options.channels.headers },
     );
     this.#sendRequest(subscription);
+  }
+
+  /** Fetches a snapshot from a broker that has refused the stream, unless the view is current. */
+  async #poll(subscription: Subscription, refusal: HighwaterError): Promise<void> {
+    if (this.#subscription !== subscription) return;
+    const { runtime, channels } = this.#options;
+    subscription.stream = undefined;
+    this.#responseTimer?.cancel();
+    const timeoutMs = withDistance(runtime, baseTimeoutMs * maxTimeoutFactor, subscription.address);
+    const get = (topics: string[]) =>
+      channels
+        .call(
+          subscription.address,
+          metadataService.getMetadata,
+          { topics, minRevision: revision(0), linearizable: false },
+          { timeoutMs },
+        )
+        .catch(() => undefined);
+    // Asking for one name gives the revision, without the cost of a snapshot.
+    const isBehind = ((await get(['-']))?.revision ?? 0) > this.#view.revision;
+    const snapshot = isBehind ? await get([]) : undefined;
+    if (this.#subscription !== subscription) return;
+    if (snapshot !== undefined && !this.#leaveIfOtherCluster(subscription, snapshot))
+      this.#apply(subscription, snapshot);
+    this.#onClose(subscription, refusal);
   }
 
   #sendRequest(subscription: Subscription): void {
@@ -214,19 +247,27 @@ export class MetadataWatcher {
       this.#responseTimeout.recordResponse(this.#options.runtime.clock.now());
     this.#responseTimer?.cancel();
     this.#responseTimer = undefined;
-    const known = this.#view.clusterId;
-    if (known !== '' && update.clusterId !== '' && update.clusterId !== known) {
-      this.#disconnect(
-        subscription,
-        new HighwaterError(
-          'CLUSTER_MISMATCH',
-          `broker ${subscription.address} belongs to cluster ${update.clusterId}, but this client is connected to cluster ${known}`,
-          { details: { expected: known, found: update.clusterId } },
-        ),
-      );
-      return;
-    }
+    if (this.#leaveIfOtherCluster(subscription, update)) return;
     this.#failures = 0;
+    this.#apply(subscription, update);
+    if (update.stale) this.#onStaleBroker(subscription);
+  }
+
+  #leaveIfOtherCluster(subscription: Subscription, { clusterId }: MetadataUpdate): boolean {
+    const known = this.#view.clusterId;
+    if (known === '' || clusterId === '' || clusterId === known) return false;
+    this.#disconnect(
+      subscription,
+      new HighwaterError(
+        'CLUSTER_MISMATCH',
+        `broker ${subscription.address} belongs to cluster ${clusterId}, but this client is connected to cluster ${known}`,
+        { details: { expected: known, found: clusterId } },
+      ),
+    );
+    return true;
+  }
+
+  #apply(subscription: Subscription, update: MetadataUpdate): void {
     this.#lastResponder = subscription.address;
     const { view: before, isSearching } = this;
     this.#view = applyUpdate(before, update);
@@ -239,7 +280,6 @@ export class MetadataWatcher {
     );
     if (this.#view !== before || isSearching)
       for (const listener of [...this.#listeners]) listener();
-    if (update.stale) this.#onStaleBroker(subscription);
   }
 
   /**
@@ -284,7 +324,7 @@ export class MetadataWatcher {
     this.#responseTimer = undefined;
     this.#lastError = error;
     const isDenied = error !== undefined && isDenial(error);
-    this.#deniedBy = isDenied ? subscription.address : undefined;
+    this.#refusedBy = isDenied || error?.code === 'OVERLOADED' ? subscription.address : undefined;
     this.#failures++;
     // Try every broker once before backing off.
     const rounds = Math.floor(this.#failures / this.#rotation.addresses.length);

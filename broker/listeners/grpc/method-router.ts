@@ -1,5 +1,6 @@
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { withRequestLimits } from '../../../proto/protobuf/codec-runtime.ts';
+import { isAdministrative, mayHoldReserve } from '../../../proto/rpc/administration.ts';
 import { checkCallTarget } from '../../../proto/rpc/call-target.ts';
 import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import { attributeActivity } from '../../../proto/runtime/activity.ts';
@@ -12,7 +13,6 @@ import {
 } from '../../../proto/runtime/rpc.ts';
 import type { Admission, IncomingRequest } from '../../api/admission.ts';
 import type { ClientStream, RequestContext, StreamSession } from '../../api/request.ts';
-import { sessionBytes } from '../../cluster/state-pools.ts';
 
 /** This broker's identity, from its data directory. Clients can arrive before any metadata. */
 export interface BrokerIdentity {
@@ -51,9 +51,10 @@ export class MethodRouter {
     { outlivesCredentials = false }: UnaryOptions = {},
   ): void {
     const name = methodLabel(method);
+    const { path } = method;
     const limited = { ...method, request: withRequestLimits(method.request) };
     this.#registry.unary(limited, (request, call) => {
-      const response = this.#admission.serve(name, this.#accept(call), (context) =>
+      const response = this.#admission.serve(name, this.#accept(call, path), (context) =>
         handle(context, request),
       );
       if (!outlivesCredentials) this.#cancelIfRevoked(call, response);
@@ -65,12 +66,14 @@ export class MethodRouter {
     method: StreamMethod<WireRequest, WireResponse>,
     binding: StreamBinding<WireRequest, NoInfer<WireResponse>, Request, Response>,
   ): void {
+    const { path } = method;
     const limited = { ...method, request: withRequestLimits(method.request) };
     this.#registry.stream(limited, (stream, call) => {
-      const context = this.#admission.admit(this.#accept(call));
-      const account = this.#admission.statePools
-        .openSession(context.principal)
-        .reserve(sessionBytes.call);
+      const context = this.#admission.admit(this.#accept(call, path));
+      const account = this.#admission.statePools.openStream(
+        context.principal,
+        mayHoldReserve(path),
+      );
       let session: StreamSession<Request>;
       try {
         session = binding.open(context, {
@@ -119,7 +122,7 @@ export class MethodRouter {
   }
 
   /** Throws if the client meant to reach another cluster or node at this address. */
-  #accept(call: RpcCallContext): IncomingRequest {
+  #accept(call: RpcCallContext, path: string): IncomingRequest {
     const { headers, remote, connectionClosed, timeoutMs, signal, lane } = call;
     checkCallTarget(headers, this.#identity.clusterId, this.#identity.nodeId);
     return {
@@ -127,6 +130,7 @@ export class MethodRouter {
       connection: remote,
       listener: call.listener,
       connectionClosed,
+      isAdministrative: isAdministrative(path),
       timeoutMs,
       signal,
       lane,

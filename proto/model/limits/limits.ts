@@ -62,6 +62,8 @@ export const limits = {
    * have few may start more.
    */
   maxRpcCalls: 32_768,
+  /** Administrative streams that a broker serves although its session pool has no room for them. */
+  maxReservedStreams: 64,
   /** Unsent bytes per gRPC stream at which `send` signals backpressure. */
   maxRpcStreamBufferBytes: 4 * MiB,
   /** The server caps the deadline of a unary call at this value, and uses it as the default. */

@@ -20,6 +20,7 @@ import { type BudgetAccount, MemoryBudget } from '../../runtime/memory-budget.ts
 import { RateLimitedLogger } from '../../runtime/rate-limited-logger.ts';
 import { type ConnectionSlot, claimSlot } from '../../runtime/socket.ts';
 import type { Payer } from '../../runtime/work-account.ts';
+import { isAdministrative, mayHoldReserve } from '../administration.ts';
 import type { IncomingCall } from '../transport.ts';
 import { healthCheck, healthWatch } from './health.ts';
 import type { ServerHttp2Stream } from './shims/server-internals.ts';
@@ -57,13 +58,6 @@ interface Connection {
   readonly slot: ConnectionSlot;
   isTrusted: boolean;
 }
-
-/**
- * A listener at its connection limit still serves these calls, in the slots reserved for signing in, so that an
- * operator can check and change the cluster. Such connections still close at the sign-in deadline.
- */
-const administrativePaths =
-  /^\/(highwater\.v1\.(Admin|Metadata)Service|grpc\.health\.v1\.Health)\//;
 
 export class CallAdmission {
   readonly #clock: Clock;
@@ -161,11 +155,14 @@ export class CallAdmission {
     const { name = 'anonymous', isTrusted = true } = payer ?? {};
     const connection = this.#connectionOf(stream);
     if (connection !== undefined) {
-      if (administrativePaths.test(path)) connection.slot.claim(name, 'optional');
+      // On a full listener, these calls use the slots for signing in, and close at their deadline.
+      if (isAdministrative(path)) connection.slot.claim(name, 'optional');
       else claimSlot(connection.slot, name);
       connection.isTrusted = isTrusted;
     }
-    const account = this.#calls.open(name, payer);
+    // A full budget has room for small principals, so administration counts as one of its own.
+    const owner = mayHoldReserve(path) ? { name: `${name}\0administration` } : payer;
+    const account = this.#calls.open(owner?.name ?? name, owner);
     if (account.hasRoom) return { payer, isAuthenticated: true, account };
     throw new HighwaterError(
       'OVERLOADED',

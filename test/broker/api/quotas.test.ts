@@ -1,10 +1,13 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { Quotas } from '../../../broker/api/quotas.ts';
 import { TrafficStats } from '../../../broker/api/traffic.ts';
+import { connect } from '../../../client/connect.ts';
 import { fetchApi, produceApi } from '../../../proto/kafka/messages/records.ts';
 import { emptyImage } from '../../../proto/metadata/image.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
+import { startCluster } from '../../../tools/testing/cluster.ts';
 import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
+import { acl } from '../../support/acls.ts';
 import {
   type LoginNode,
   password,
@@ -130,5 +133,36 @@ describe('a connection quota', () => {
     expect(await canSignIn()).toBe(false);
     await client.close();
     await expect.poll(canSignIn).toBe(true);
+  });
+});
+
+describe('an operator can remove', { tags: 'slow' }, () => {
+  const tiny = { requestPercentage: 0.001 };
+
+  it.each([
+    ['request time', tiny],
+    ['connections', { connections: 1 }],
+  ])('its own quota on %s, although its other clients have used it up', async (_, quota) => {
+    const { users, acls, quotas } = node.root.admin;
+    await users.set('operator', { password });
+    await acls.alter({ add: [acl('alter-configs cluster', { principal: 'User:operator' })] });
+    await quotas.set('User:operator', quota);
+    using kafka = await node.connectKafka();
+    await signInPlain(kafka, 'operator');
+    await using client = await node.connect({ user: 'operator', password });
+    await client.admin.quotas.delete('User:operator');
+    expect(await quotas.list()).not.toContainEqual(
+      expect.objectContaining({ principal: 'User:operator' }),
+    );
+  });
+
+  it('the quota on request time that all clients share without authentication', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using first = await connect({ brokers: cluster.brokers });
+    await first.admin.quotas.set('User:anonymous', tiny);
+    await using second = await connect({ brokers: cluster.brokers });
+    await second.admin.health();
+    await second.admin.quotas.delete('User:anonymous');
+    expect(await first.admin.quotas.list()).toEqual([]);
   });
 });

@@ -133,7 +133,11 @@ export const waits = {
   },
   async 'watch of a lock'({ operator, call }) {
     const held = await operator.lock('pay');
-    const response = call(lockService.watchLock, { name: 'pay', knownToken: held.token, maxWaitMs });
+    const response = call(lockService.watchLock, {
+      name: 'pay',
+      knownToken: held.token,
+      maxWaitMs,
+    });
     return { isServed: response.then(() => true), supply: () => held.release() };
   },
   async reader({ connect, write }) {

@@ -1,5 +1,7 @@
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { adminService } from '../../../../proto/generated/highwater/v1/admin.ts';
+import { metadataService } from '../../../../proto/generated/highwater/v1/metadata.ts';
 import { limits } from '../../../../proto/model/limits/limits.ts';
 import { healthCheck } from '../../../../proto/rpc/grpc/health.ts';
 import type { GrpcServerOptions } from '../../../../proto/rpc/grpc/server.ts';
@@ -7,6 +9,9 @@ import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 import { chat, echo } from '../raw-methods.ts';
 import { GrpcFixture, realClock } from './grpc-fixture.ts';
 import { frame, RawClient } from './raw-client.ts';
+
+const administration = adminService.describeCluster.path;
+const metadataWatch = metadataService.watchMetadata.path;
 
 /** Starts a server that believes the `user` header, and returns a function that connects to it. */
 async function start(options: Partial<GrpcServerOptions>) {
@@ -19,6 +24,8 @@ async function start(options: Partial<GrpcServerOptions>) {
   });
   fixture.server.unary(echo, async (request) => request);
   fixture.server.stream(chat, () => ({ onMessage() {}, onClose() {} }));
+  for (const path of [administration, metadataWatch])
+    fixture.server.unary({ ...echo, path }, async (request) => request);
   await fixture.start();
   onTestFinished(() => fixture.close());
   return (user: string) => {
@@ -65,6 +72,14 @@ describe('gRPC admission', () => {
     expect([await shop.isServed(), await connect('hr').isServed()]).toEqual([false, true]);
     stream.resume().end();
     await expect.poll(() => shop.isServed()).toBe(true);
+  });
+
+  it('serves the administration of a principal that holds all open calls, but no further watch', async () => {
+    const connect = await start({ limits: { maxCalls: 2 } });
+    const only = connect('anonymous');
+    await Promise.all([only.open(), only.open()].map((each) => once(each, 'response')));
+    expect(await only.isServed(metadataWatch)).toBe(false);
+    expect(await only.isServed(administration)).toBe(true);
   });
 
   it('closes only the connections of a principal that floods it with calls', {
