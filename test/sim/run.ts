@@ -65,6 +65,7 @@ const { values } = parseToolOptions(usage, {
     bridged: { type: 'boolean', default: false },
     machines: { type: 'boolean', default: false },
     'kafka-groups': { type: 'boolean', default: false },
+    'group-settings': { type: 'boolean', default: false },
     queues: { type: 'boolean', default: false },
     'queue-settings': { type: 'boolean', default: false },
     skipping: { type: 'boolean', default: false },

@@ -68,6 +68,24 @@ function errorsDocument(): string {
   ].join('\n');
 }
 
+function groupChanges(): string[] {
+  return [
+    '### Changing a group',
+    '',
+    "No change moves a partition or an offset. Classic members and Highwater's consumers ignore these settings, which also outlive",
+    'a deleted group.',
+    '',
+    ...changesTable(groupSettings, 'What a change does to existing KIP-848 members'),
+    '',
+    "A consumer's own options change when it restarts. Its start position (`from`, or Kafka's `auto.offset.reset`) never moves a",
+    'committed offset: use `highwater group reset`. The coordinator keeps the assignor of the first member until the group is empty.',
+    '',
+    'The node setting `offsets-retention-ms` applies to existing offsets. After a restart with a lower value, those of groups that',
+    'have been empty for longer expire within a minute, and raising it again does not bring them back.',
+    '',
+  ];
+}
+
 function configurationDocument(topicSettings: readonly SettingDefinition[]): string {
   return [
     generatedNotice,
@@ -112,6 +130,7 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     '',
     ...table(groupSettings),
     '',
+    ...groupChanges(),
     ...queueSection(),
     '## Dynamic broker settings',
     '',

@@ -15,6 +15,7 @@ import { type ClusterSwarm, drawClusterSwarm } from './swarm.ts';
 import { SimAcls } from './variants/acls.ts';
 import { SimDistances } from './variants/distances.ts';
 import { forgetAndRecover } from './variants/forgetting.ts';
+import { SimGroupSettings } from './variants/group-settings.ts';
 import { SimLocks } from './variants/locks.ts';
 import { addLostVoters, loseAndRecoverQuorum } from './variants/lost-quorum.ts';
 import { SimTiering } from './variants/tiered.ts';
@@ -63,6 +64,9 @@ export async function simulateCluster(
     void faults.run();
     void distances.run();
     const acls = swarm.usesAcls ? new SimAcls(cluster) : undefined;
+    const groupSettings = swarm.changesGroupSettings
+      ? new SimGroupSettings(cluster, clients.groups)
+      : undefined;
     if (swarm.forgetsMs !== undefined) await forgetAndRecover(cluster, swarm.forgetsMs);
     const unclean = swarm.unclean && new UncleanOperator(cluster, swarm.unclean);
     if (unclean === undefined) await world.time.advance(faultsMs(swarm));
@@ -71,6 +75,7 @@ export async function simulateCluster(
     distances.stop();
     tiering?.heal();
     acls?.stop();
+    groupSettings?.stop();
     queues?.stop();
     locks?.stop();
     void unclean?.electWhereHalted();

@@ -131,6 +131,8 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly writers: readonly WriterPlan[];
   readonly groups: readonly GroupPlan[];
   readonly hasKafkaGroups?: boolean;
+  /** An operator keeps changing the settings of the groups. */
+  readonly changesGroupSettings?: boolean;
   /** More disks are lost than the guarantees cover. */
   readonly isOverBudget: boolean;
   /** After the faults, a majority of controllers lose their disks and the quorum is recovered. */

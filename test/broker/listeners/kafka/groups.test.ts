@@ -409,6 +409,35 @@ describe('consumer.* group settings', () => {
     expect(await run(client.admin.listQueues())).toEqual([]);
   });
 
+  it.each([
+    ['lowered', ['60000', '20000'], ['1500', '20000'], 500],
+    ['raised', ['1500', '400'], ['60000', '20000'], 20_000],
+  ])(
+    'cost a punctual member neither its partitions nor its offset when they are %s',
+    async (groupId, before, after, intervalMs) => {
+      const set = ([sessionMs = '', heartbeatMs = '']: string[]) =>
+        alter(groupId, { [timeout]: sessionMs, 'consumer.heartbeat.interval.ms': heartbeatMs });
+      await commit(groupId, { committedOffset: 1 });
+      await set(before);
+      let last = await joinModern(groupId);
+      const { memberEpoch } = last;
+      await set(after);
+      for (let beat = 0; beat < 3; beat++) {
+        await world.time.advance(last.heartbeatIntervalMs);
+        last = await send(consumerGroupHeartbeatApi, 1, {
+          groupId,
+          memberId: 'modern',
+          memberEpoch,
+        });
+        expect(last).toMatchObject({ errorCode: 0, memberEpoch, heartbeatIntervalMs: intervalMs });
+      }
+      expect((await run(client.groups.describe(groupId))).partitions).toMatchObject([
+        { memberId: 'modern', committedOffset: 1n },
+        { memberId: 'modern' },
+      ]);
+    },
+  );
+
   it('change together with share.* settings, or not at all', async () => {
     const both = (ms: string, limit: string) =>
       alter('both', { [timeout]: ms, 'share.delivery.count.limit': limit });

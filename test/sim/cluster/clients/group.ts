@@ -49,6 +49,10 @@ export class SimGroup {
       );
   }
 
+  get name(): string {
+    return this.#options.name;
+  }
+
   async run(): Promise<void> {
     const { members } = this.#options.plan;
     await Promise.all(Array.from({ length: members }, (_, index) => this.#runMember(index + 1)));

@@ -48,6 +48,10 @@ export class SimKafkaGroup {
     );
   }
 
+  get name(): string {
+    return this.#groupId;
+  }
+
   /** Whether every partition has exactly one owner. */
   get isCaughtUp(): boolean {
     const owned = [...this.#members.values()].flatMap(({ claims }) =>

@@ -303,6 +303,9 @@ export class SimPollingMember extends SimKafkaMember {
     this.#reported = verdict === 'NONE' ? this.owned : undefined;
     if (response === undefined || verdict === undefined) return;
     if (verdict !== 'NONE') return this.#reset();
+    // A member that waits for a partition is told 250 ms, and any other 1 s by default.
+    if (![250, 1_000].includes(response.heartbeatIntervalMs))
+      this.options.world.reach(`${groupId} told another heartbeat interval`);
     this.advance(response.memberEpoch);
     this.#assigned =
       response.assignment?.topicPartitions.flatMap((topic) =>

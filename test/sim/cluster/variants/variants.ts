@@ -8,6 +8,7 @@ import { delayedMessages } from './delayed.ts';
 import { distanceGoals, withDistances } from './distances.ts';
 import { forgettingQuorum } from './forgetting.ts';
 import { storageGoingBack } from './going-back.ts';
+import { groupSettingGoals } from './group-settings.ts';
 import { withLocks } from './locks.ts';
 import { machineGoals, withSharedMachine } from './machines.ts';
 import { beyondBudget } from './over-budget.ts';
@@ -78,10 +79,15 @@ export const variants = {
   },
   'kafka-groups': {
     description: "add groups that use Kafka's classic and consumer (KIP-848) protocols",
-    // These two fault models may lose committed group state, which the checker does not model.
-    reshape: (swarm) => ({ ...swarm, hasKafkaGroups: !swarm.isOverBudget && !swarm.unclean }),
+    reshape: withKafkaGroups,
     goals: kafkaGroupGoals,
     // These groups expect every record from offset 0, so tiered topics keep everything.
+    precludes: ['remote start raised'],
+  },
+  'group-settings': {
+    description: "keep changing the settings of groups with a backlog, and add Kafka's groups",
+    reshape: (swarm) => ({ ...withKafkaGroups(swarm), changesGroupSettings: true }),
+    goals: groupSettingGoals,
     precludes: ['remote start raised'],
   },
   queues: {
@@ -134,6 +140,7 @@ export const everyFeature: readonly Variant[] = [
   'kafka',
   'transactions',
   'kafka-groups',
+  'group-settings',
   'queues',
   'queue-settings',
   'locks',
@@ -154,6 +161,11 @@ export function variantGoals(names: readonly Variant[]): readonly string[] {
   return [...selected.flatMap(({ goals = [] }) => goals), ...combined].filter(
     (goal) => !precluded.includes(goal),
   );
+}
+
+function withKafkaGroups(swarm: ClusterSwarm): ClusterSwarm {
+  // These two fault models may lose committed group state, which the checker does not model.
+  return { ...swarm, hasKafkaGroups: !swarm.isOverBudget && !swarm.unclean };
 }
 
 /** Deletes records constantly, usually up to the high watermark. All later records must survive. */
