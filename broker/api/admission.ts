@@ -71,6 +71,9 @@ type Caller = Pick<RequestContext, 'principal'>;
 
 type Client = Pick<RequestContext, 'connection' | 'principal'>;
 
+const sessionEnded =
+  "the client's credentials expired or changed during the request; sign in again";
+
 const brokerPrincipal: Principal = {
   name: 'broker',
   host: '',
@@ -315,10 +318,15 @@ export class Admission {
     cancel: (error: HighwaterError) => void,
   ): (() => void) | undefined {
     // Not UNAUTHENTICATED, because the request may have taken effect, and the client may have newer ones.
-    const message = "the client's credentials expired or changed during the request; sign in again";
     return this.#access.watchCredentials(credentials, () =>
-      cancel(new HighwaterError('CONNECTION_LOST', message)),
+      cancel(new HighwaterError('CONNECTION_LOST', sessionEnded)),
     );
+  }
+
+  /** Refuses a write whose credentials ended while it waited. Unlike other work, a write outlives its request. */
+  sessionDenial({ principal }: Caller): Failure | undefined {
+    if (this.#access.isSignedIn(principal)) return undefined;
+    return createFailure('CONNECTION_LOST', { message: sessionEnded, outcome: 'not-written' });
   }
 
   /**

@@ -11,9 +11,11 @@ import {
   type Authenticator,
   type Credentials,
   type Identity,
+  type Login,
   onBehalfOfHeader,
   openAuthenticator,
   type Principal,
+  permissionsKey,
 } from './authenticator.ts';
 import { Authorizer } from './authorizer.ts';
 import type { LoginAuthenticator } from './login/login-authenticator.ts';
@@ -25,6 +27,7 @@ const anonymousClient: Identity = { name: 'ANONYMOUS', roles: [] };
 
 interface ConnectionLogin {
   readonly identity: Identity;
+  readonly login: Login | undefined;
   readonly principal: Principal;
 }
 
@@ -37,6 +40,8 @@ export class AccessControl {
   readonly #anonymousListeners: ReadonlySet<string | undefined>;
   /** The last login on recent connections, oldest first. Clients repeat their credentials with every call. */
   readonly #logins = new Map<string, ConnectionLogin>();
+  /** What each principal signed in with. These copies do not retain its call or connection. */
+  readonly #credentials = new WeakMap<Principal, Credentials>();
   readonly #watchedConnections = new WeakSet<AbortSignal>();
 
   /** `image` must return `emptyImage` until the node has caught up with the metadata. */
@@ -87,7 +92,12 @@ export class AccessControl {
     if (closed !== undefined && !this.#watchedConnections.has(closed))
       this.#forgetOnClose(connection, closed);
     const last = this.#logins.get(connection);
-    if (last?.identity === identity && last.principal.onBehalfOf === onBehalfOf)
+    const { headers, certificateSubject, listener, login } = credentials;
+    if (
+      last?.identity === identity &&
+      last.login === login &&
+      last.principal.onBehalfOf === onBehalfOf
+    )
       return last.principal;
     const host = last?.principal.host ?? hostOf(connection);
     // Identities differ in their optional fields. Listing each one gives principals one V8 hidden class.
@@ -96,12 +106,32 @@ export class AccessControl {
     const mechanism = mechanismOf(credentials);
     if (mechanism !== undefined && identity.name !== last?.identity.name)
       this.audit.login(principal, mechanism);
-    this.#logins.set(connection, { identity, principal });
+    if (this.isEnforced && identity !== anonymousClient)
+      this.#credentials.set(principal, {
+        headers,
+        certificateSubject,
+        listener,
+        ...(login && { login }),
+      });
+    this.#logins.set(connection, { identity, login, principal });
     if (this.#logins.size > maxRememberedLogins) {
       const [oldest = ''] = this.#logins.keys();
       this.#logins.delete(oldest);
     }
     return principal;
+  }
+
+  /** Whether the credentials with which a principal signed in would still yield it. */
+  isSignedIn(principal: Principal): boolean {
+    const credentials = this.#credentials.get(principal);
+    if (credentials === undefined) return true;
+    try {
+      return (
+        permissionsKey(this.#authenticator.authenticate(credentials)) === permissionsKey(principal)
+      );
+    } catch {
+      return false;
+    }
   }
 
   /**

@@ -211,7 +211,11 @@ export class GroupApi {
     if (transaction !== undefined) {
       const { guard } = transactions;
       // The last check and the write are in one tick, so no marker can come between them.
-      while (!guard.admits(participant, transaction)) await guard.verify(participant, transaction);
+      while (!guard.admits(participant, transaction)) {
+        await guard.verify(participant, transaction);
+        // The client may have lost its session meanwhile.
+        context.signal.throwIfAborted();
+      }
     }
     const commit = async (): Promise<CommitResult[]> => {
       const written = this.#commit(context, request, checked);

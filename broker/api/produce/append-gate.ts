@@ -10,6 +10,7 @@
 import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import { limits } from '../../../proto/model/limits/limits.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
+import type { Admission } from '../admission.ts';
 import type { AppendCandidate, BatchAppender } from './batch-appender.ts';
 import {
   checkSequence,
@@ -42,6 +43,7 @@ export class AppendGate {
   readonly #clock: Clock;
   readonly #checks: readonly AppendCheck[];
   readonly #appender: BatchAppender;
+  readonly #admission: Admission;
   /** Waiting batches in arrival order. The first of each queue has a pending check. */
   readonly #queues = new Map<string, Set<Waiter>>();
   /** The number of waiting batches that retain each request buffer. */
@@ -49,7 +51,13 @@ export class AppendGate {
   #waitingBytes = 0;
 
   /** The checks run in the given order. */
-  constructor(clock: Clock, checks: readonly AppendCheck[], appender: BatchAppender) {
+  constructor(
+    clock: Clock,
+    checks: readonly AppendCheck[],
+    appender: BatchAppender,
+    admission: Admission,
+  ) {
+    this.#admission = admission;
     this.#clock = clock;
     this.#checks = checks;
     this.#appender = appender;
@@ -70,6 +78,8 @@ export class AppendGate {
       if (options?.hasWaited) renewVerdict(candidate);
       // The replica itself acknowledges or rejects any other batch.
       if (!wouldBeAppended(candidate.hosted.replica, candidate.verdict)) return undefined;
+      const denial = options?.hasWaited && this.#denial(candidate);
+      if (denial !== undefined) return denial;
       for (const check of this.#checks) {
         const outcome = check(candidate);
         if (outcome !== undefined) return outcome;
@@ -78,6 +88,14 @@ export class AppendGate {
     } catch (caught) {
       return notWritten(caught);
     }
+  }
+
+  /** The client may have lost its session or its right during the wait. */
+  #denial(candidate: AppendCandidate): Failure | undefined {
+    return (
+      this.#admission.sessionDenial(candidate) ??
+      this.#admission.topicDenial(candidate, 'write', candidate.write)
+    );
   }
 
   /** A retry of a batch that is in the log is acknowledged despite a failure. */

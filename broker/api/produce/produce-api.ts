@@ -57,7 +57,7 @@ export class ProduceApi {
       ...{ clock, admission, partitions, inspector, traffic, retryOrder },
       validator: new BatchValidator(clock, inspector, retryOrder),
       queue: new ValidationQueue(clock),
-      gate: new AppendGate(clock, options.appendChecks, appender),
+      gate: new AppendGate(clock, options.appendChecks, appender, admission),
       retention: new RetentionDebt(),
     };
     this.#producerIds = new ProducerIdAllocator(options.controller);

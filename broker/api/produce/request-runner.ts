@@ -72,6 +72,8 @@ export class RequestRunner {
   readonly #deadlineMs: number;
   readonly #shouldCopy: boolean;
   #isOverloaded: boolean;
+  /** Set if the client's session has ended during a wait. */
+  #denial: Failure | undefined;
   /** The index of the first write that has been neither passed on nor rejected. */
   #index = 0;
   /** The worker's result for that write. */
@@ -127,6 +129,7 @@ export class RequestRunner {
 
   #runWrite(write: PartitionWrite): Obstacle | undefined {
     const { admission, partitions } = this.#stages;
+    if (this.#denial !== undefined) return this.#reject(write, this.#denial);
     try {
       const found = admission.findPartition(this.#writer, 'write', write);
       if (found.kind === 'failed') return this.#reject(write, found.failure);
@@ -181,7 +184,7 @@ export class RequestRunner {
 
   /** Finishes the request asynchronously. After each wait, the write passes every check again. */
   #defer(firstPause: Pause | undefined): void {
-    const { clock, queue } = this.#stages;
+    const { admission, clock, queue } = this.#stages;
     const giveUpMs = clock.now() + limits.maxValidationWaitMs;
     const finish = async (lane: Lane): Promise<void> => {
       let pause = firstPause;
@@ -189,6 +192,7 @@ export class RequestRunner {
         if (clock.now() >= giveUpMs) this.#isOverloaded = true;
         else if (pause?.kind === 'turn') await lane.yield();
         else if (pause !== undefined) await this.#waitFor(pause, giveUpMs);
+        this.#denial = admission.sessionDenial(this.#writer);
         pause = this.#runTurn();
       } while (pause !== undefined);
     };

@@ -643,6 +643,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectNotServed('Kafka fetch', 'its token is removed'),
     (module) => module.expectNotServed('gRPC fetch', 'its token is removed'),
     (module) => module.expectNotServed('Kafka join', 'its SASL session expires'),
+    (module) => module.expectNotAppended('its transaction'),
   ]),
   scenarioHarness<typeof Connections>('access', 'test/proto/runtime/node/connection-rules.ts', [
     async (module) => {

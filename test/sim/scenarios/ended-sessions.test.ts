@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import {
+  expectNotAppended,
   expectNotServed,
   fetchWages,
+  isAppendedAfter,
   isServedAfter,
   signIn,
   startScene,
@@ -19,6 +21,17 @@ describe.each(Object.keys(waits) as (keyof typeof waits)[])('a waiting %s', (wai
     expect(await isServedAfter(wait, "another's token is added")).toBe(true);
   });
 });
+
+describe.each(['its transaction', 'its next turn'] as const)(
+  'a write that waits for %s',
+  slow,
+  (wait) => {
+    it('is not appended once its token is removed', () => expectNotAppended(wait));
+    it('is appended although the tokens file has changed for others', async () => {
+      expect(await isAppendedAfter(wait, "another's token is added")).toBe(true);
+    });
+  },
+);
 
 describe('when a SASL session expires', slow, () => {
   it.each(['Kafka fetch', 'Kafka share fetch', 'Kafka join'] as const)(

@@ -10,9 +10,10 @@ import { fetchService, PartitionRead } from '../../../proto/generated/highwater/
 import { lockService } from '../../../proto/generated/highwater/v1/lock.ts';
 import { saslAuthenticateApi, saslHandshakeApi } from '../../../proto/kafka/messages/connection.ts';
 import { findCoordinatorApi, joinGroupApi } from '../../../proto/kafka/messages/groups.ts';
-import { fetchApi } from '../../../proto/kafka/messages/records.ts';
+import { fetchApi, initProducerIdApi, produceApi } from '../../../proto/kafka/messages/records.ts';
 import { shareFetchApi } from '../../../proto/kafka/messages/share-groups.ts';
 import { partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
+import { BatchBuilder, unsequenced } from '../../../proto/records/batch-builder.ts';
 import type { UnaryMethod } from '../../../proto/runtime/rpc.ts';
 import { acl } from '../../support/acls.ts';
 import type { KafkaTestClient } from '../../support/kafka-client.ts';
@@ -20,7 +21,9 @@ import { createCluster } from './setup.ts';
 
 const maxWaitMs = 50_000;
 const sessionMs = 20_000;
-const rights = ['all topic *', 'all group *', 'all lock *'].map((right) => acl(right));
+const rights = ['all topic *', 'all group *', 'all lock *', 'all transactional-id *'].map((right) =>
+  acl(right),
+);
 
 export async function signIn(kafka: KafkaTestClient, token: string): Promise<KafkaTestClient> {
   await kafka.send(saslHandshakeApi, 1, { mechanism: 'OAUTHBEARER' });
@@ -48,7 +51,7 @@ export async function startScene(settings: Record<string, string> = {}) {
   await run(operator.admin.acls.alter({ add: rights }));
   const channel = cluster.clientRuntime('stock').connector.connect('host-1:9092', 'tenant');
   return {
-    ...{ world, run, operator, connect, listTokens },
+    ...{ world, cluster, run, operator, connect, listTokens },
     wages: { topicId: topicId as TopicId, partition: partitionNumber(0) },
     write: () => operator.producer().send({ topic: 'wages', value: 'secret' }),
     connectKafka: async (token = 'tenant') => signIn(await cluster.connectKafka(1), token),
@@ -186,4 +189,63 @@ export async function expectNotServed(
   const [wait, event] = scenario;
   const message = `rule sessions-end-with-credentials: a ${wait} was served after ${event}`;
   equal(await isServedAfter(wait, event), false, message);
+}
+
+function batchWith(seal: Parameters<BatchBuilder['seal']>[0]): Buffer {
+  const builder = new BatchBuilder({ maxBytes: 1_000 });
+  builder.append(0, undefined, Buffer.from('forged'), []);
+  return builder.seal(seal);
+}
+
+/** Each starts a write, and resolves once the rest of it has to wait. */
+const waitingWrites = {
+  async 'its transaction'({ world, cluster, run, connectKafka }: Scene) {
+    const [kafka, transactionalId] = [await run(connectKafka()), 'pay'];
+    await run(kafka.send(findCoordinatorApi, 3, { key: transactionalId, keyType: 1 }));
+    await world.time.advance(1_000);
+    const request = { transactionalId, transactionTimeoutMs: maxWaitMs };
+    const { producerId, producerEpoch } = await run(kafka.send(initProducerIdApi, 4, request));
+    const seal = {
+      ...unsequenced,
+      producerId,
+      producerEpoch,
+      baseSequence: 0,
+      isTransactional: true,
+    };
+    const topicData = [{ name: 'wages', partitionData: [{ records: batchWith(seal) }] }];
+    cluster.node(1)?.slowDown(500);
+    void kafka.send(produceApi, 12, { transactionalId, acks: -1, timeoutMs: maxWaitMs, topicData });
+    await world.time.advance(100);
+  },
+  async 'its next turn'(scene: Scene) {
+    const kafka = await scene.run(scene.connectKafka());
+    const partitionData = Array.from({ length: 2_000 }, () => ({
+      records: batchWith(unsequenced),
+    }));
+    const topicData = [{ name: 'wages', partitionData }];
+    void kafka.send(produceApi, 9, { acks: -1, timeoutMs: maxWaitMs, topicData });
+    await scene.world.time.runUntil(() => logEnd(scene) > 0, 1_000);
+  },
+};
+
+function logEnd({ cluster, wages }: Scene): number {
+  return cluster.replica(1, wages.topicId, 0)?.log.logEndOffset ?? 0;
+}
+
+/** Whether a waiting write is appended after the event. */
+export async function isAppendedAfter(
+  wait: keyof typeof waitingWrites,
+  event: keyof typeof events,
+): Promise<boolean> {
+  const scene = await startScene();
+  await waitingWrites[wait](scene);
+  const before = logEnd(scene);
+  await events[event](scene);
+  await scene.world.time.advance(5_000);
+  return logEnd(scene) > before;
+}
+
+export async function expectNotAppended(wait: keyof typeof waitingWrites): Promise<void> {
+  const message = `rule sessions-end-with-credentials: a write that waited for ${wait} was appended`;
+  equal(await isAppendedAfter(wait, 'its token is removed'), false, message);
 }

@@ -59,6 +59,18 @@ export const accessMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'session/write-outlives-credentials',
+    rule: 'sessions-end-with-credentials',
+    breaks: 'A write that has waited is appended after its session has ended.',
+    patches: [
+      {
+        file: 'broker/api/admission.ts',
+        find: 'this.#access.isSignedIn(principal)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
     name: 'access/ignore-denials',
     rule: 'acls-are-enforced',
     breaks: 'An allowance overrides a denial.',
