@@ -254,13 +254,13 @@ describe('a queue with share.isolation.level=read_uncommitted', () => {
     expect(await receive(10)).toEqual([0, 2, 3]);
   });
 
-  it('drops the aborted records that it has read ahead, once it is changed to read_committed', async () => {
+  it('holds back the open records that it has read ahead, and drops them on an abort, once it is changed to read_committed', async () => {
     const { begin, send, receive, readCommitted } = await startQueue();
     const end = await begin('first', 'second', 'third');
     expect(await receive(1)).toEqual([0]);
     await readCommitted();
     await send('behind the open transaction');
-    expect(await receive(1)).toEqual([1]);
+    expect(await receive(1)).toEqual([]);
     await end('abort');
     expect(await receive(10)).toEqual([3]);
   });
