@@ -5,6 +5,7 @@ import {
   expectBacklogReleased,
   expectEndedDelayStaysEnded,
   expectHeldJobsJoinOrder,
+  expectLargeBacklogInKeyOrder,
   expectOpenTransactionHeldBack,
   expectPartitionsWaitForBacklog,
   type Interlude,
@@ -26,6 +27,8 @@ describe('turning on key order', () => {
     { tags: 'slow' },
     (interlude) => expectHeldJobsJoinOrder(interlude),
   );
+
+  it('orders a large backlog of delayed jobs', { tags: 'slow' }, expectLargeBacklogInKeyOrder);
 
   it('does not bring back a delay that an operator has ended', expectEndedDelayStaysEnded);
 });

@@ -93,6 +93,28 @@ export async function expectBacklogInKeyOrder(interlude: Interlude): Promise<voi
   deepStrictEqual(overtakers, [], `${rule}: jobs overtook an earlier one of their key`);
 }
 
+/** A backlog that takes several state writes to revise holds back its keys, under this leader and the next. */
+export async function expectLargeBacklogInKeyOrder(): Promise<void> {
+  const q = await start({ delays: true }, 'a change of leader');
+  const deliverAt = q.clock.wall() + 3_600_000;
+  const count = 20_000;
+  await add(
+    q,
+    Array.from({ length: count }, (_, at) => ({ key: `k${at}`, value: '', deliverAt })),
+  );
+  await q.until(async () => (await q.describe()).delayed === count);
+  await q.run(q.client.admin.alterQueue('mail', { order: 'key' }));
+  const worker = holdJobs(q);
+  for (const interlude of ['nothing', 'a change of leader'] as const) {
+    await interludes[interlude](q);
+    await add(
+      q,
+      ['k0', `k${count - 1}`, interlude].map((key) => ({ key, value: key })),
+    );
+    await worker.expectStarted([interlude]);
+  }
+}
+
 /** Workers keep the jobs that they hold. Later jobs wait for all of them, and a retry waits its turn. */
 export async function expectHeldJobsJoinOrder(interlude: Interlude): Promise<void> {
   const q = await start({}, interlude);
