@@ -25,7 +25,6 @@ import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { type WaitOptions, waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
-import { splitOffset } from '../coordinator/group/core/group-state.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import type { GroupCoordinators } from '../coordinator/group/group-coordinators.ts';
 import type { QueueCoordinators } from '../queue/queue-coordinators.ts';
@@ -246,16 +245,17 @@ async function copyOffsets(coordinator: GroupCoordinator, clock: Clock): Promise
   const lane = schedulerOf(clock).background;
   const offsets: OffsetCopy[] = [];
   for (const { entries, group, owner } of groups)
-    for (const [key, { offset, leaderEpoch, metadata }] of entries) {
+    for (const [key, { offset, negativeOffset, leaderEpoch, metadata }] of entries) {
       const { topicId, partition } = parsePartitionKey(key);
       offsets.push({
         group,
         owner,
         topicId,
         partition,
+        offset,
+        negativeOffset,
         leaderEpoch,
         metadata,
-        ...splitOffset(offset),
       });
       if (lane.mustYield(2)) await lane.yield();
     }

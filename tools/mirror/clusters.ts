@@ -1,6 +1,5 @@
 /** The source and this cluster, as every mirror command sees them. */
 
-import { splitOffset } from '../../broker/coordinator/group/core/group-state.ts';
 import type { Client } from '../../client/client.ts';
 import { CopyWriter } from '../../client/copy-writer.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
@@ -9,7 +8,7 @@ import { offsetDeleteApi } from '../../proto/kafka/messages/groups.ts';
 import { targetReplicas } from '../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
-import { leaderEpoch } from '../../proto/model/offset.ts';
+import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import { noDefaults } from '../../proto/model/settings/topic-defaults.ts';
 import { guardLockFor, type MirrorPhase } from '../../proto/model/settings/topic-state.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -269,7 +268,11 @@ export class Clusters {
       const planned = planCommits(state, locals.get(state.group), ends, phase === 'promoting');
       const copies = planned.flatMap((entry) => {
         const topicId = topicIds.get(entry.topic);
-        const position = { ...splitOffset(entry.offset), leaderEpoch: leaderEpoch(0) };
+        const position = {
+          offset: offset(Math.max(0, entry.offset)),
+          negativeOffset: entry.offset < 0 ? entry.offset : undefined,
+          leaderEpoch: leaderEpoch(0),
+        };
         return topicId === undefined
           ? []
           : {

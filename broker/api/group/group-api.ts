@@ -20,11 +20,7 @@ import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
-import {
-  emptyGroup,
-  type GroupState,
-  splitOffset,
-} from '../../coordinator/group/core/group-state.ts';
+import { emptyGroup, type GroupState } from '../../coordinator/group/core/group-state.ts';
 import type { Commit } from '../../coordinator/group/core/offsets.ts';
 import { unstablePartitions } from '../../coordinator/group/core/pending-offsets.ts';
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
@@ -271,8 +267,7 @@ export class GroupApi {
         if (unstable.has(key)) return { topicId, topic, partition, metadata: '', isUnstable: true };
         const committed = state.offsets.get(key);
         if (committed === undefined) return [];
-        const { leaderEpoch, metadata } = committed;
-        const { offset, negativeOffset } = splitOffset(committed.offset);
+        const { offset, negativeOffset, leaderEpoch, metadata } = committed;
         const position = { offset, leaderEpoch };
         return { topicId, topic, partition, position, negativeOffset, metadata };
       });
@@ -430,7 +425,8 @@ export class GroupApi {
     const isFormatKnown = metadata.image.featureLevel >= kafkaCommitsLevel;
     const entry = {
       partition: partitionKey(topicId, partitionNumber(partition)),
-      offset: negativeOffset ?? position.offset,
+      offset: position.offset,
+      negativeOffset,
       leaderEpoch: position.leaderEpoch,
       metadata: truncateMetadata(sent.metadata),
       committedAtMs: Math.max(0, clock.wall()),

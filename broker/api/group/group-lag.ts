@@ -57,9 +57,8 @@ export function snapshotPositions(group: GroupState, image: MetadataImage): Grou
   for (const member of group.classicMembers.values())
     for (const key of classicPartitions(group, member, image)) owners.set(key, member.memberId);
   return Array.from(keys, (key) => {
-    // A negative offset is no position either.
-    const committed = group.offsets.get(key)?.offset ?? -1;
-    const committedOffset = committed < 0 ? undefined : offset(committed);
+    const committed = group.offsets.get(key);
+    const committedOffset = committed?.negativeOffset === undefined ? committed?.offset : undefined;
     return { key, committedOffset, memberId: owners.get(key) ?? '' };
   });
 }

@@ -31,7 +31,6 @@ import {
   type Member,
   type OffsetRecord,
   type Ownership,
-  splitOffset,
 } from './core/group-state.ts';
 
 const version = 1;
@@ -183,22 +182,15 @@ function toTombstone(key: GroupRecordKey): GroupRecord | undefined {
 }
 
 function offsetMessage(record: OffsetRecord): CommittedOffset {
-  const { leaderEpoch, metadata, committedAtMs, retentionMs } = record;
-  const { offset, negativeOffset } = splitOffset(record.offset);
-  return {
-    position: { offset, leaderEpoch },
-    negativeOffset,
-    metadata,
-    committedAtMs,
-    retentionMs,
-  };
+  const { negativeOffset, metadata, committedAtMs, retentionMs } = record;
+  return { position: record, negativeOffset, metadata, committedAtMs, retentionMs };
 }
 
 function toOffset(stored: CommittedOffset): OffsetRecord | undefined {
   const { position, negativeOffset, metadata, committedAtMs, retentionMs } = stored;
   if (position === undefined) return undefined;
-  const offset = negativeOffset ?? position.offset;
-  return { offset, leaderEpoch: position.leaderEpoch, metadata, committedAtMs, retentionMs };
+  const { offset, leaderEpoch } = position;
+  return { offset, negativeOffset, leaderEpoch, metadata, committedAtMs, retentionMs };
 }
 
 function memberMessage(member: Member) {

@@ -10,7 +10,7 @@
 
 import type { PartitionKey, ProducerId } from '../../../../proto/model/ids.ts';
 import { anonymousName } from '../../../../proto/model/limits/client-state.ts';
-import { type LeaderEpoch, type Offset, offset } from '../../../../proto/model/offset.ts';
+import type { LeaderEpoch, Offset } from '../../../../proto/model/offset.ts';
 import type { ProducerIdentity } from '../../transaction/core/transaction-state.ts';
 import { addedBytes, emptyGroupBytes } from './group-size.ts';
 
@@ -165,25 +165,18 @@ export interface Ownership {
 
 /** A committed offset: the group has processed every record below `offset`. */
 export interface OffsetRecord {
-  /** A Kafka client may commit a negative number, which is no position. Read it with `splitOffset`. */
-  readonly offset: number;
+  readonly offset: Offset;
+  /**
+   * What a Kafka client committed instead of `offset`, which is then no position. It is kept because
+   * clients give it a meaning: to kafkajs, -2 is the start of the log (rule negative-offsets-are-kept).
+   */
+  readonly negativeOffset?: number | undefined;
   /** Leader epoch of the record before `offset`, used to detect truncation (rule positions-have-epochs). */
   readonly leaderEpoch: LeaderEpoch;
   readonly metadata: string;
   readonly committedAtMs: number;
   /** The commit's own retention time. It can only make the offset last longer. */
   readonly retentionMs?: number | undefined;
-}
-
-/**
- * Puts a committed offset in the form of our messages, whose offsets are unsigned. A negative one must
- * be kept as it is, because clients give it a meaning: to kafkajs and librdkafka, -2 is the start of the
- * log (rule negative-offsets-are-kept).
- */
-export function splitOffset(committed: number): { offset: Offset; negativeOffset?: number } {
-  return committed < 0
-    ? { offset: offset(0), negativeOffset: committed }
-    : { offset: offset(committed) };
 }
 
 /** A record in `__groups`. A `head` holds the group-level fields; `*-removed` are tombstones. */

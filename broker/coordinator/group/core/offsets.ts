@@ -59,20 +59,19 @@ export function decideCommit(group: GroupState, commit: Commit): CommitDecision 
   );
   // If a partition appears several times, only its last offset is written.
   const records = new Map<PartitionKey, GroupRecord>();
-  commit.offsets.forEach(
-    (
-      { partition, offset, leaderEpoch, metadata, committedAtMs, retentionMs, isRemoval },
-      index,
-    ) => {
-      if (errors[index] !== undefined) return;
-      const key = { group: group.group, partition };
-      const value = { offset, leaderEpoch, metadata, committedAtMs, retentionMs };
-      records.set(
-        partition,
-        isRemoval ? { kind: 'offset-removed', ...key } : { kind: 'offset', ...key, offset: value },
-      );
-    },
-  );
+  commit.offsets.forEach((entry, index) => {
+    if (errors[index] !== undefined) return;
+    const { partition, offset, negativeOffset, leaderEpoch, metadata, committedAtMs, retentionMs } =
+      entry;
+    const key = { group: group.group, partition };
+    const value = { offset, negativeOffset, leaderEpoch, metadata, committedAtMs, retentionMs };
+    records.set(
+      partition,
+      entry.isRemoval
+        ? { kind: 'offset-removed', ...key }
+        : { kind: 'offset', ...key, offset: value },
+    );
+  });
   if (commit.transaction !== undefined)
     return { errors, records: holdOffsets(group, [...records.values()], commit.transaction) };
   return {

@@ -25,8 +25,8 @@ export const kafkaGroupMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/coordinator/group/record-codec.ts',
-        find: 'negativeOffset ?? position.offset',
-        replace: 'position.offset',
+        find: 'return { offset, negativeOffset,',
+        replace: 'return { offset,',
       },
     ],
   },
