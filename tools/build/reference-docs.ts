@@ -25,6 +25,7 @@ import {
 import { kafkaTopicSettings } from '../../proto/model/settings/topic-settings.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { chartSchemaDocument } from './chart-schema.ts';
+import { type Changes, groupChanges, queueChanges, topicChanges } from './setting-changes.ts';
 
 /** Returns the text of each page, keyed by its path in the repository. */
 export function generatedDocuments(
@@ -68,14 +69,14 @@ function errorsDocument(): string {
   ].join('\n');
 }
 
-function groupChanges(): string[] {
+function changingAGroup(): string[] {
   return [
     '### Changing a group',
     '',
     "No change moves a partition or an offset. Classic members and Highwater's consumers ignore these settings, which also outlive",
     'a deleted group.',
     '',
-    ...changesTable(groupSettings, 'What a change does to existing KIP-848 members'),
+    ...changesTable(groupSettings, groupChanges, 'What a change does to existing KIP-848 members'),
     '',
     "A consumer's own options change when it restarts. Its start position (`from`, or Kafka's `auto.offset.reset`) never moves a",
     'committed offset: use `highwater group reset`. The coordinator keeps the assignor of the first member until the group is empty.',
@@ -109,6 +110,14 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     '',
     'Settings without an upper limit also accept values up to 2⁶³ − 1, which Kafka\'s tools use for "unlimited".',
     '',
+    '### Changing a topic',
+    '',
+    ...changesTable(topicSettings, topicChanges, 'What a change does to existing records'),
+    '',
+    'A cluster-wide default acts in the same way on every topic that has no value of its own. Adding partitions moves no records, so',
+    'later records of a key may go to another partition. Lowering the replication factor first',
+    '[verifies a remaining replica](../operations/damaged-storage.md#a-reassignment-waits-for-a-repair).',
+    '',
     '### Other Kafka topic settings',
     '',
     "These are stored and returned, so that Kafka's tools see no drift, but change nothing. `highwater topic describe` and",
@@ -130,7 +139,7 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     '',
     ...table(groupSettings),
     '',
-    ...groupChanges(),
+    ...changingAGroup(),
     ...queueSection(),
     '## Dynamic broker settings',
     '',
@@ -155,7 +164,7 @@ function queueSection(): string[] {
     '',
     '### Changing a queue',
     '',
-    ...changesTable(queueSettings, 'What a change does to existing jobs'),
+    ...changesTable(queueSettings, queueChanges, 'What a change does to existing jobs'),
     '',
     'A change of `queue.order`, `queue.delays` or `share.isolation.level` reloads each partition, like a change of leader.',
     "Highwater's workers keep their jobs, and those of Kafka's share consumers are delivered again. For the first two, the leader",
@@ -211,11 +220,18 @@ function metricsDocument(): string {
   ].join('\n');
 }
 
-function changesTable(rows: readonly SettingDefinition[], heading: string): string[] {
+function changesTable(
+  rows: readonly SettingDefinition[],
+  changes: Changes,
+  heading: string,
+): string[] {
+  const missing = rows.find(({ name }) => changes[name] === undefined);
+  if (missing !== undefined)
+    throw new Error(`say in setting-changes.ts what changing ${missing.name} does`);
   return [
     `| Name | ${heading} |`,
     '| --- | --- |',
-    ...rows.map(({ name, onChange }) => `| \`${name}\` | ${onChange} |`),
+    ...rows.map(({ name }) => `| \`${name}\` | ${changes[name]} |`),
   ];
 }
 

@@ -10,22 +10,18 @@ const definitions = {
     default: '45000',
     description:
       'A KIP-848 member that sends no heartbeat for this long is removed from the group.',
-    onChange:
-      'Each gets it with its next heartbeat, together with an interval that fits, so a lower value removes none that was on time. Until then the old value applies, also to a static member that has shut down.',
   },
   'consumer.heartbeat.interval.ms': {
     type: { kind: 'integer', min: 100, max: 60_000, unit: 'ms' },
     default: '1000',
     description:
       'How often KIP-848 members send heartbeats. At most a third of the session timeout is used.',
-    onChange: 'Each gets it with its next heartbeat, which it sends after the old interval.',
   },
   'consumer.assignment.interval.ms': {
     type: { kind: 'integer', min: 0, max: 60_000, unit: 'ms' },
     default: '0',
     description:
       'Stored but not applied: the coordinator combines rebalances only while it is busy.',
-    onChange: 'Nothing.',
     isIgnored: true,
   },
 } as const satisfies SettingTable;

@@ -30,8 +30,6 @@ const definitions = {
     },
     default: '',
     description: "The topics that workers receive from. Kafka's share consumers name their own.",
-    onChange:
-      "An added topic starts as share.auto.offset.reset says, or where the queue left off in it. A removed topic keeps its unfinished jobs and the queue's progress, but retention no longer waits for them.",
   },
   'share.auto.offset.reset': {
     type: {
@@ -42,114 +40,89 @@ const definitions = {
     default: 'latest',
     description:
       'Where the queue starts in a topic that it has not read before. Partitions added later, and recreated topics in queue.topics, are read in full. Creating a queue explicitly sets this to earliest.',
-    onChange:
-      'Nothing changes in a topic that the queue has started to read. To move it, reset the queue.',
   },
   'share.delivery.count.limit': {
     type: { kind: 'integer', min: 1, max: maxQueueAttempts, unit: 'count' },
     default: '5',
     description: 'How many times a record is delivered before it is dead.',
-    onChange:
-      "Applies at each job's next failure, so one that has already reached a lower limit runs once more. Dead jobs stay dead.",
   },
   'share.record.lock.duration.ms': {
     type: { kind: 'integer', min: 100, max: hourMs, unit: 'ms' },
     default: '30000',
     description: 'How long a worker holds a record unless it acknowledges or renews it.',
-    onChange: 'A running job keeps its lock, and gets the new duration when it is renewed.',
   },
   'share.partition.max.record.locks': {
     type: { kind: 'integer', min: 1, max: 100_000, unit: 'count' },
     default: '10000',
     description: 'How many records of one partition all workers together may hold.',
-    onChange:
-      'Workers keep the jobs that they hold, and get no more until they are below the limit.',
   },
   'share.isolation.level': {
     type: { kind: 'choice', values: ['read_committed', 'read_uncommitted'] },
     default: 'read_committed',
     description:
       'With read_uncommitted, records of open and aborted transactions are delivered too.',
-    onChange:
-      'With read_committed, waiting jobs of an open transaction wait for its end, and those of an aborted one are skipped. With read_uncommitted, aborted records that the queue has passed stay skipped.',
   },
   'share.session.timeout.ms': {
     type: { kind: 'integer', min: 1_000, max: 600_000, unit: 'ms' },
     default: '45000',
     description: 'A worker that sends no heartbeat for this long is removed from the queue.',
-    onChange: 'No job is affected. Workers learn of it with their next heartbeat.',
   },
   'share.heartbeat.interval.ms': {
     type: { kind: 'integer', min: 100, max: 60_000, unit: 'ms' },
     default: '1000',
     description:
       'How often workers send heartbeats. At most a third of the session timeout is used.',
-    onChange: 'No job is affected. Workers learn of it with their next heartbeat.',
   },
   'queue.backoff.min.ms': {
     type: { kind: 'integer', min: 0, max: 7 * dayMs, unit: 'ms' },
     default: '0',
     description: 'The wait before the first retry, which doubles with each further one.',
-    onChange:
-      "Applies from each job's next failure. A retry that is already waiting keeps its time.",
   },
   'queue.backoff.max.ms': {
     type: { kind: 'integer', min: 0, max: 7 * dayMs, unit: 'ms' },
     default: '60000',
     description: 'The wait before a retry stops doubling at this value.',
-    onChange:
-      "Applies from each job's next failure. A retry that is already waiting keeps its time.",
   },
   'queue.delays': {
     type: { kind: 'boolean' },
     default: 'false',
     description: 'Whether a record waits until the time in its highwater.deliver-at header.',
-    onChange:
-      'Turned on, every waiting job waits for its time, and so does the retry of a running one. Turned off, delayed jobs are due at once, but retries and postponed jobs keep their times.',
   },
   'queue.order': {
     type: { kind: 'choice', values: ['none', 'key'] },
     default: 'none',
     description:
       'With key, a record is delivered only after the previous one of its key is finished.',
-    onChange:
-      'With key, every waiting job waits for all earlier ones of its key, including those that are running. Jobs that workers already hold carry on, and wait their turn if they are retried. With none, jobs stop waiting for their keys.',
   },
   'queue.paused': {
     type: { kind: 'boolean' },
     default: 'false',
     description: 'Stops deliveries. Workers can still finish the records that they hold.',
-    onChange: 'Applies to every waiting job. Delays and backoffs keep running.',
   },
   'queue.rate.limit': {
     type: { kind: 'integer', min: 0, max: 10_000_000, unit: 'count' },
     default: '0',
     description:
       "Deliveries to all workers per queue.rate.interval.ms, or 0 for no limit. They are evenly spaced, and divided equally among the queue's partitions.",
-    onChange: 'Applies to the next delivery.',
   },
   'queue.rate.interval.ms': {
     type: { kind: 'integer', min: 100, max: dayMs, unit: 'ms' },
     default: '1000',
     description: 'The time to which queue.rate.limit applies.',
-    onChange: 'Applies to the next delivery.',
   },
   'errors.deadletterqueue.topic.name': {
     type: { kind: 'text', pattern: /^[\w.-]{0,249}$/, expected: 'a topic name, or empty' },
     default: '',
     description:
       'The topic that gets a copy of each dead record. It must exist, unless the cluster creates it automatically, and you must be allowed to write to it.',
-    onChange:
-      'Applies to the dead jobs whose letters are not written yet. Without a topic, those are only counted. Earlier letters stay in the old topic, and are no longer listed or redriven.',
   },
   'errors.deadletterqueue.copy.record.enable': {
     type: { kind: 'boolean' },
     default: 'true',
     description:
       'Whether a dead letter has the key, value and headers of its record. If not, it only says where the record is, and cannot be redriven.',
-    onChange: 'Applies to the letters that are not written yet.',
   },
-} as const satisfies SettingTable & Record<string, { readonly onChange: string }>;
+} as const satisfies SettingTable;
 
 /** The stored name of a queue setting. */
 export type QueueSettingName = keyof typeof definitions;

@@ -32,8 +32,6 @@ export interface SettingDefinition {
   /** The value used when the setting is not set, if there is one. */
   readonly default: string | undefined;
   readonly description: string;
-  /** What a change does to the data that already exists, for the reference. */
-  readonly onChange?: string;
   /** The value is a comma-separated list. */
   readonly isList?: boolean;
   /** The setting is stored and returned for Kafka's tools, but has no effect. */
