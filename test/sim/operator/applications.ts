@@ -13,6 +13,8 @@ const keys = 5;
 const maxWaitMs = 120_000;
 
 export class Applications {
+  /** Whether a job must wait until every earlier one of its key has finished. */
+  hasKeyOrder = false;
   readonly #world: World;
   readonly #client: Client;
   readonly #random: SeededRandom;
@@ -62,8 +64,10 @@ export class Applications {
     const worker = this.#client.queue(queue);
     const running = worker.run(
       async (job) => {
+        const number = Number(job.text());
+        if (this.hasKeyOrder) this.#checkTurn(number);
         await this.#world.sleep(1 + this.#random.below(50));
-        this.#finished.add(Number(job.text()));
+        this.#finished.add(number);
       },
       { concurrency: 4 },
     );
@@ -93,6 +97,12 @@ export class Applications {
           `${topic} should have ${start} to ${end - 1}, but has ${found.join()}`,
         );
     }
+  }
+
+  #checkTurn(job: number): void {
+    for (let earlier = job - keys; earlier >= 0; earlier -= keys)
+      if (!this.#finished.has(earlier))
+        this.#world.fail('key order', `job ${job} overtook job ${earlier}`);
   }
 
   async #finish(subject: string, isDone: () => boolean, running: Promise<unknown>): Promise<void> {

@@ -15,7 +15,7 @@ import type { SimNode } from '../cluster/sim-node.ts';
 import { storedBatches } from '../damage/log-files.ts';
 import { connectClient, createCluster } from '../scenarios/setup.ts';
 import { choose, formatError, type RunResult, Violation, World } from '../world.ts';
-import { Applications, queue, topics } from './applications.ts';
+import { Applications, group, queue, topics } from './applications.ts';
 
 const steps = 60;
 
@@ -33,6 +33,7 @@ export const operatorGoals: readonly string[] = [
   ...[
     'changed a topic setting',
     'changed a queue setting',
+    'changed a group setting',
     'raised the replication factor',
     'lowered the replication factor',
     'moved replicas',
@@ -88,6 +89,7 @@ class OperatorRun {
   readonly #cluster: SimCluster;
   readonly #world: World;
   readonly #admin: Client['admin'];
+  readonly #groups: Client['groups'];
   readonly #applications: Applications;
   readonly #random: SeededRandom;
   /** Every damaged offset that a broker has ever reported. */
@@ -106,6 +108,7 @@ class OperatorRun {
     this.#cluster = cluster;
     this.#world = cluster.world;
     this.#admin = client.admin;
+    this.#groups = client.groups;
     this.#applications = applications;
     this.#random = random;
   }
@@ -122,6 +125,7 @@ class OperatorRun {
       () => (this.#lost === undefined ? this.#loseBatch() : this.#followAdvice()),
       () => this.#changeTopic(),
       () => this.#changeQueue(),
+      () => this.#changeGroup(),
       () => this.#reassign(),
       () => this.#reassign(),
       () => this.#reassign(),
@@ -232,6 +236,12 @@ class OperatorRun {
     const order = choose(this.#random, ['none', 'key'] as const);
     const config = { order, delays: this.#random.below(2) === 0 };
     await this.#act('changed a queue setting', () => this.#admin.alterQueue(queue, config));
+    this.#applications.hasKeyOrder = order === 'key';
+  }
+
+  async #changeGroup(): Promise<void> {
+    const change = { 'consumer.session.timeout.ms': choose(this.#random, [1_000, 45_000]) };
+    await this.#act('changed a group setting', () => this.#groups.alter(group, change));
   }
 
   async #reassign(): Promise<void> {
