@@ -62,7 +62,7 @@ export interface BrokerApi {
 
 export interface BrokerApiOptions
   extends AdmissionOptions,
-    Pick<AdminApiOptions, 'coordinators' | 'storage' | 'settings' | 'backups' | 'queueHolds'> {
+    Pick<AdminApiOptions, 'coordinators' | 'storage' | 'settings' | 'backups' | 'queueHolds' | 'groupDefaults'> {
   readonly nodeId: NodeId;
   readonly agreedTime: () => number;
   readonly metadata: MetadataSource;

@@ -9,6 +9,7 @@ import { type NodeId, nodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits/limits.ts';
 import { type Address, formatHostPort, parseAddress } from '../../proto/model/network/host-port.ts';
 import { listenerSyntax, parseListeners } from '../../proto/model/network/listeners.ts';
+import { defaultGroupTiming } from '../../proto/model/settings/group-settings.ts';
 import {
   formatSettingError,
   listItems,
@@ -222,6 +223,16 @@ const definitions = {
     7 * dayMs,
     'How long the committed offsets of an empty group are retained. -1 means forever.',
   ),
+  'group-initial-delay-ms': define(
+    ms(0, 300_000),
+    defaultGroupTiming.initialDelayMs,
+    'How long an empty classic group waits for more members before its first rebalance. A test cluster does not wait.',
+  ),
+  'group-heartbeat-ms': define(
+    ms(100, 60_000),
+    defaultGroupTiming.heartbeatMs,
+    'How often KIP-848 members send heartbeats, unless their group sets consumer.heartbeat.interval.ms. A test cluster uses 100.',
+  ),
   'transaction-max-timeout-ms': define(
     ms(1_000, 7 * dayMs),
     900_000,
@@ -265,7 +276,7 @@ const definitions = {
   'remote-storage': define(
     matching(/^.*$/s, 'an s3:// or file:// URL, or empty'),
     '',
-    'Bucket for tiered topics and backups, the same on every broker: s3://bucket/prefix, with optional region and endpoint parameters, or file:///path. "highwater dev" and highwater/testing use a local directory.',
+    'Bucket for tiered topics and backups, the same on every broker: s3://bucket/prefix, with optional region and endpoint parameters, or file:///path. "highwater dev" uses a local directory.',
   ),
   'backup-interval-ms': define(
     ms(100, dayMs),
@@ -280,7 +291,7 @@ const definitions = {
   'auto-create-topics': define(
     oneOf('on', 'off'),
     'off',
-    'Whether a missing topic is created, with the cluster-wide defaults, when a Kafka client asks for that. "highwater dev" and highwater/testing turn this on.',
+    'Whether a missing topic is created, with the cluster-wide defaults, when a Kafka client asks for that. "highwater dev" and test clusters turn this on.',
   ),
   'log-level': define(
     oneOf('debug', 'info', 'warn', 'error', 'silent'),
@@ -408,7 +419,7 @@ const definitions = {
   ),
 };
 
-type SettingName = keyof typeof definitions;
+export type SettingName = keyof typeof definitions;
 
 export const nodeSettings: readonly SettingDefinition[] = Object.entries(definitions).map(
   ([name, definition]) => Object.assign({ name }, definition),
@@ -484,6 +495,10 @@ function toConfig(text: (name: SettingName) => string) {
     diskReserveBytes: number('disk-reserve-bytes'),
     retentionCheckMs: number('retention-check-ms'),
     offsetsRetentionMs: number('offsets-retention-ms'),
+    groupTiming: {
+      initialDelayMs: number('group-initial-delay-ms'),
+      heartbeatMs: number('group-heartbeat-ms'),
+    },
     transactions: {
       maxTimeoutMs: number('transaction-max-timeout-ms'),
       idRetentionMs: number('transactional-id-retention-ms'),

@@ -9,6 +9,7 @@ import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts'
 import { invariant } from '../../proto/model/invariant.ts';
 import type { LimitUsage } from '../../proto/model/limits/limit-usage.ts';
 import type { BrokerEpoch } from '../../proto/model/offset.ts';
+import { type GroupTiming, groupDefaults } from '../../proto/model/settings/group-settings.ts';
 import type { SettingDescription } from '../../proto/model/settings/setting.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
@@ -85,6 +86,7 @@ export interface BrokerRoleOptions {
   readonly heartbeatMs: number;
   readonly reassignmentBytesPerSecond: number;
   readonly offsetsRetentionMs: number;
+  readonly groupTiming: GroupTiming;
   readonly backup: { readonly intervalMs: number; readonly retentionMs: number };
   readonly transactions: Pick<TransactionCoordinatorsOptions, 'maxTimeoutMs' | 'idRetentionMs'>;
   readonly autoCreateTopics: boolean;
@@ -311,6 +313,7 @@ export class BrokerRole {
       queueHolds: this.#queueHolds,
       backups: this.#startBackups(controller, calls, coordinators),
       settings: this.#options.settings,
+      groupDefaults: groupDefaults(this.#options.groupTiming),
     });
     this.#api = api;
     metadata.watch(() => api.shareLeaders.onMetadataChanged());
@@ -360,6 +363,7 @@ export class BrokerRole {
     this.#groups = createGroupCoordinators({
       ...shared,
       offsetsRetentionMs,
+      timing: this.#options.groupTiming,
       expiryTime: () => time.confirmed(),
       busyBytes: runtime.groupBusyBytes,
     });

@@ -347,6 +347,7 @@ class NodeLifecycle {
       heartbeatMs: config.heartbeatMs,
       reassignmentBytesPerSecond: config.reassignmentBytesPerSecond,
       offsetsRetentionMs: config.offsetsRetentionMs,
+      groupTiming: config.groupTiming,
       backup: config.backup,
       transactions: config.transactions,
       autoCreateTopics: config.autoCreateTopics,

@@ -223,14 +223,14 @@ export class GroupAdmin {
 
   /** Returns a group's settings, which apply to Kafka's KIP-848 consumers. The group need not exist. */
   async config(group: string, options?: RequestOptions): Promise<GroupSettingInfo[]> {
-    const { config } = await this.#context.calls.call(
+    const { config, defaults } = await this.#context.calls.call(
       adminService.describeGroupConfig,
       { group },
       options,
     );
-    const { heartbeatIntervalMs } = readGroupSettings(config);
+    const { heartbeatIntervalMs } = readGroupSettings(config, defaults);
     return groupSettings.map(({ name, default: builtIn = '', isIgnored }) => {
-      const value = config.get(name) ?? builtIn;
+      const value = config.get(name) ?? defaults.get(name) ?? builtIn;
       const isLimited =
         name === 'consumer.heartbeat.interval.ms' && Number(value) > heartbeatIntervalMs;
       const limitCaveat = isLimited ? `effective value ${heartbeatIntervalMs}` : undefined;

@@ -72,6 +72,8 @@ export interface AdminApiOptions extends ApiDependencies {
   /** Returns undefined until the broker has caught up with the metadata. */
   readonly storage: () => LocalStorage | undefined;
   readonly settings: readonly SettingDescription[];
+  /** The defaults of group settings that this node's settings replace. */
+  readonly groupDefaults?: ReadonlyMap<string, string>;
   readonly coordinators: readonly AnyCoordinators[];
   readonly queueHolds?: Pick<QueueHolds, 'holdingQueues'>;
   readonly progress: Pick<QueueProgress, 'describe'>;
@@ -260,11 +262,15 @@ export class AdminApi {
     return { settings: describeTopicDefaults(await this.latestImage(context, 'describe')) };
   }
 
-  /** Returns the explicit settings of a consumer group, which need not exist. */
-  async groupConfig(context: RequestContext, group: string): Promise<ReadonlyMap<string, string>> {
+  /** Returns the explicit settings of a consumer group, which need not exist, and this node's defaults. */
+  async groupConfig(
+    context: RequestContext,
+    group: string,
+  ): Promise<Record<'config' | 'defaults', ReadonlyMap<string, string>>> {
     this.#options.admission.authorize(context, 'describe-configs', groupResource(group));
     await waitForLatestMetadata(this.#options, context);
-    return this.#options.metadata.image.groupConfigs.get(group)?.config ?? new Map();
+    const { metadata, groupDefaults: defaults = new Map() } = this.#options;
+    return { config: metadata.image.groupConfigs.get(group)?.config ?? new Map(), defaults };
   }
 
   /** Returns this broker's start-up settings and the dynamic settings that apply to it. */

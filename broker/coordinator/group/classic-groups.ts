@@ -51,20 +51,14 @@ interface Barrier {
   readonly waiters: Map<string, Waiter>;
 }
 
-/**
- * How long an empty group waits after its first member joins. Members that start together then share one
- * rebalance, and the leader has time to load its topics' metadata. Without that, kafka-python assigns no
- * partitions and can stall in the rebalance that follows. The wait need not grow with network latency, which
- * delays the JoinGroup response as much as the metadata.
- */
-const initialDelayMs = 500;
-
 export class ClassicGroups {
   readonly #host: GroupHost;
+  readonly #initialDelayMs: number;
   readonly #barriers = new Map<string, Barrier>();
 
-  constructor(host: GroupHost) {
+  constructor(host: GroupHost, initialDelayMs: number) {
     this.#host = host;
+    this.#initialDelayMs = initialDelayMs;
   }
 
   /** Resolves when the member's generation has begun, which can take the rebalance timeout. */
@@ -190,7 +184,7 @@ export class ClassicGroups {
     const nowMs = this.#host.clock.now();
     const deadlineMs = nowMs + phaseTimeoutMs(state);
     // Only a group that was empty has no leader.
-    const earliestEndMs = Math.min(deadlineMs, nowMs + (leader === '' ? initialDelayMs : 0));
+    const earliestEndMs = Math.min(deadlineMs, nowMs + (leader === '' ? this.#initialDelayMs : 0));
     if (phase === 'stable') this.#barriers.delete(group);
     else this.#barriers.set(group, { phase, earliestEndMs, deadlineMs, waiters: new Map() });
     for (const [memberId, { resolve, reject }] of previous?.waiters ?? []) {

@@ -6,6 +6,8 @@ import { anonymousName } from '../../../proto/model/limits/client-state.ts';
 import type { Steps } from '../../../proto/model/primitives/steps.ts';
 import {
   type GroupSettings,
+  type GroupTiming,
+  groupDefaults,
   readGroupSettings,
 } from '../../../proto/model/settings/group-settings.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
@@ -88,6 +90,7 @@ export type MemberRef = Pick<Member, 'memberId' | 'instanceId'>;
 export interface GroupCoordinatorOptions extends CoordinatorOptions {
   readonly image: () => MetadataImage;
   readonly patterns: PatternMatcher;
+  readonly timing: GroupTiming;
   readonly logger: Logger;
 }
 
@@ -172,7 +175,7 @@ export class GroupCoordinator extends Coordinator<Groups, GroupRecord> {
       reject: (rejection) => this.writeAndWait([]).then(() => Promise.reject(toError(rejection))),
       log: (event, state, members) => this.#log(event, state, members),
     };
-    this.#classicGroups = new ClassicGroups(host);
+    this.#classicGroups = new ClassicGroups(host, options.timing.initialDelayMs);
     this.classic = new ClassicMembers(
       {
         ...host,
@@ -648,7 +651,8 @@ export class GroupCoordinator extends Coordinator<Groups, GroupRecord> {
   }
 
   #settings(group: string): GroupSettings {
-    return readGroupSettings(this.#options.image().groupConfigs.get(group)?.config);
+    const { image, timing } = this.#options;
+    return readGroupSettings(image().groupConfigs.get(group)?.config, groupDefaults(timing));
   }
 
   #findIfReady(group: string): GroupState | undefined {

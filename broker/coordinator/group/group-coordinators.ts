@@ -1,5 +1,6 @@
 /** A broker's group coordinators: the coordinator runtime on `__groups`, keyed by group name. */
 import { groupsTopic, groupsTopicPartitions } from '../../../proto/metadata/topic-name.ts';
+import type { GroupTiming } from '../../../proto/model/settings/group-settings.ts';
 import {
   CoordinatorRuntime,
   type CoordinatorRuntimeOptions,
@@ -13,6 +14,7 @@ import { findTopicChange } from './subscriptions.ts';
 export type GroupCoordinators = CoordinatorRuntime<GroupCoordinator>;
 
 export interface GroupCoordinatorsOptions extends CoordinatorRuntimeOptions {
+  readonly timing: GroupTiming;
   /** How long an empty group keeps its offsets. Negative keeps them forever. */
   readonly offsetsRetentionMs: number;
   /** The wall-clock time that offset expiry compares with, in milliseconds since the Unix epoch. */
@@ -25,7 +27,7 @@ const topic = internalTopic(groupsTopic, groupsTopicPartitions, 16 * 1024 * 1024
 const maxExpiryIntervalMs = 60_000;
 
 export function createGroupCoordinators(options: GroupCoordinatorsOptions): GroupCoordinators {
-  const { clock, image, logger, busyBytes, offsetsRetentionMs: retentionMs } = options;
+  const { clock, image, logger, busyBytes, timing, offsetsRetentionMs: retentionMs } = options;
   const expiryIntervalMs = Math.min(maxExpiryIntervalMs, retentionMs / 4);
   const patterns = new PatternMatcher(clock, image);
   let lastExpiryMs = 0;
@@ -33,7 +35,7 @@ export function createGroupCoordinators(options: GroupCoordinatorsOptions): Grou
     {
       topic,
       stateKind: 'groups',
-      create: (base) => new GroupCoordinator({ ...base, image, patterns, logger, busyBytes }),
+      create: (base) => new GroupCoordinator({ ...base, image, patterns, logger, busyBytes, timing }),
       correctSalvage(salvage) {
         // Any group may have lost a member, on which the assignments of the others depend.
         const groups = salvage.stateOf(groupStateMachine);

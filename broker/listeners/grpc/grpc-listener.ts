@@ -107,9 +107,9 @@ function registerAdminService(router: MethodRouter, { admin, access, nodes }: Br
   router.unary(adminService.restoreRecords, (context, request) =>
     admin.restoreRecords(context, request).then(() => ({})),
   );
-  router.unary(adminService.describeGroupConfig, async (context, { group }) => ({
-    config: await admin.groupConfig(context, group),
-  }));
+  router.unary(adminService.describeGroupConfig, (context, { group }) =>
+    admin.groupConfig(context, group),
+  );
   router.unary(adminService.describeTopic, (context, { name }) =>
     admin.describeTopic(context, name),
   );

@@ -4,6 +4,21 @@
  */
 import { isValidSetting, listSettings, type SettingTable } from './setting.ts';
 
+/** The node settings that time the groups that a broker coordinates. */
+export interface GroupTiming {
+  /**
+   * How long an empty classic group waits after its first member joins. Members that start together
+   * then share one rebalance, and the leader has time to load its topics' metadata. The wait need not
+   * grow with network latency, which delays the JoinGroup response as much as the metadata.
+   */
+  readonly initialDelayMs: number;
+  /** The default of `consumer.heartbeat.interval.ms`. */
+  readonly heartbeatMs: number;
+}
+
+/** Without a delay, kafka-python assigns no partitions and can stall in the rebalance that follows. */
+export const defaultGroupTiming: GroupTiming = { initialDelayMs: 500, heartbeatMs: 1_000 };
+
 const definitions = {
   'consumer.session.timeout.ms': {
     type: { kind: 'integer', min: 1_000, max: 1_800_000, unit: 'ms' },
@@ -13,9 +28,9 @@ const definitions = {
   },
   'consumer.heartbeat.interval.ms': {
     type: { kind: 'integer', min: 100, max: 60_000, unit: 'ms' },
-    default: '1000',
+    default: String(defaultGroupTiming.heartbeatMs),
     description:
-      'How often KIP-848 members send heartbeats. At most a third of the session timeout is used.',
+      'How often KIP-848 members send heartbeats. At most a third of the session timeout is used. The node setting group-heartbeat-ms changes the default.',
   },
   'consumer.assignment.interval.ms': {
     type: { kind: 'integer', min: 0, max: 60_000, unit: 'ms' },
@@ -34,13 +49,20 @@ export interface GroupSettings {
   readonly heartbeatIntervalMs: number;
 }
 
+/** The defaults that a node's settings replace, by the names of the group's settings. */
+export function groupDefaults({ heartbeatMs }: GroupTiming): ReadonlyMap<string, string> {
+  return new Map([['consumer.heartbeat.interval.ms', String(heartbeatMs)]]);
+}
+
 /** Parses a group's config. Unknown names are ignored and invalid values get the default. */
-export function readGroupSettings(config: ReadonlyMap<string, string> | undefined): GroupSettings {
+export function readGroupSettings(
+  config: ReadonlyMap<string, string> | undefined,
+  defaults: ReadonlyMap<string, string>,
+): GroupSettings {
   const number = (name: keyof typeof definitions): number => {
     const value = config?.get(name) ?? '';
-    return Number(
-      isValidSetting(definitions[name].type, value) ? value : definitions[name].default,
-    );
+    if (isValidSetting(definitions[name].type, value)) return Number(value);
+    return Number(defaults.get(name) ?? definitions[name].default);
   };
   const sessionTimeoutMs = number('consumer.session.timeout.ms');
   const maxIntervalMs = Math.floor(sessionTimeoutMs / 3);

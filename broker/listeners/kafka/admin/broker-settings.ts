@@ -48,6 +48,8 @@ const equivalents: readonly (readonly [
   ['broker.session.timeout.ms', 'int', 'session-ms'],
   ['controller.quorum.election.timeout.ms', 'int', 'election-ms'],
   ['controller.quorum.voters', 'list', 'quorum'],
+  ['group.consumer.heartbeat.interval.ms', 'int', 'group-heartbeat-ms'],
+  ['group.initial.rebalance.delay.ms', 'int', 'group-initial-delay-ms'],
   ['log.cleaner.backoff.ms', 'long', 'cleaner-check-ms'],
   ['log.cleaner.dedupe.buffer.size', 'long', 'cleaner-memory-bytes'],
   ['log.dirs', 'list', 'data'],

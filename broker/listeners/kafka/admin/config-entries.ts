@@ -72,10 +72,15 @@ const defaultGroupEntries = new Map(
   [...groupSettings, ...queueSettings].map((setting) => [setting, groupEntry(setting, undefined)]),
 );
 
-export function groupConfigEntries(config: ReadonlyMap<string, string>): ConfigEntry[] {
-  return Array.from(defaultGroupEntries, ([setting, defaultEntry]) =>
-    config.has(setting.name) ? groupEntry(setting, config.get(setting.name)) : defaultEntry,
-  );
+export function groupConfigEntries(
+  config: ReadonlyMap<string, string>,
+  defaults: ReadonlyMap<string, string>,
+): ConfigEntry[] {
+  return Array.from(defaultGroupEntries, ([setting, defaultEntry]) => {
+    const [own, nodeDefault] = [config.get(setting.name), defaults.get(setting.name)];
+    if ((own ?? nodeDefault) === undefined) return defaultEntry;
+    return groupEntry(nodeDefault === undefined ? setting : { ...setting, default: nodeDefault }, own);
+  });
 }
 
 function groupEntry(setting: SettingDefinition, value: string | undefined): ConfigEntry {

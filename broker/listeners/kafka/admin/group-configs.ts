@@ -18,7 +18,7 @@ export async function describeGroupConfig(
     admin.groupConfig(context, name),
     queues.config(context, name),
   ]);
-  return groupConfigEntries(new Map([...group, ...queue]));
+  return groupConfigEntries(new Map([...group.config, ...queue]), group.defaults);
 }
 
 /** Validates the consumer group's part first, so that an invalid value in either changes neither. */

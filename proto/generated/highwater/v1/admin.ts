@@ -2860,11 +2860,14 @@ export const DescribeGroupConfigRequest = {
 
 export interface DescribeGroupConfigResponse {
   readonly config: ReadonlyMap<string, string>;
+  /** The defaults that the responding node's settings decide. */
+  readonly defaults: ReadonlyMap<string, string>;
 }
 
 export const DescribeGroupConfigResponse = {
   write(message: DescribeGroupConfigResponse, writer: Writer): Writer {
     for (const [key, value] of message.config) { writer.uint32(10).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    for (const [key, value] of message.defaults) { writer.uint32(18).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     return writer;
   },
   encode(message: DescribeGroupConfigResponse): readonly Uint8Array[] {
@@ -2872,6 +2875,7 @@ export const DescribeGroupConfigResponse = {
   },
   read(reader: Reader, end: number): DescribeGroupConfigResponse {
     const config_: Map<string, string> = new Map();
+    const defaults_: Map<string, string> = new Map();
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -2885,11 +2889,21 @@ export const DescribeGroupConfigResponse = {
           }
           checkEnd(reader, stop); config_.set(key, value ?? ''); break;
         }
+        case 18: {
+          checkListLimit(defaults_.size, 'defaults'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          while (reader.pos < stop) {
+            const inner = reader.tag();
+            if (inner === 10) key = countValue(readName(reader, 'defaults'));
+            else if (inner === 18) value = countValue(reader.string());
+            else reader.skipType(inner & 7, 0, inner >>> 3);
+          }
+          checkEnd(reader, stop); defaults_.set(key, value ?? ''); break;
+        }
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { config: config_ };
+    return { config: config_, defaults: defaults_ };
   },
   decode(bytes: Uint8Array): DescribeGroupConfigResponse {
     return decodeMessage('DescribeGroupConfigResponse', bytes, (reader) => DescribeGroupConfigResponse.read(reader, reader.len));

@@ -1,4 +1,5 @@
 /** A group coordinator on an in-memory log that the test acknowledges by hand. */
+import { defaultGroupTiming } from '../../../../proto/model/settings/group-settings.ts';
 import { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import type { MemberConnection } from '../../../../broker/coordinator/group/member-sessions.ts';
 import { PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
@@ -83,6 +84,7 @@ export async function loadCoordinator(
   const log = new FakeLog(batches);
   const failures: ErrorCode[] = [];
   const coordinator = new GroupCoordinator({
+timing: defaultGroupTiming,
     pool: createStatePools(imageNow).open('groups', '__groups/0', 8),
     log,
     clock,

@@ -1,3 +1,4 @@
+import { defaultGroupTiming } from '../../../../proto/model/settings/group-settings.ts';
 import { describe, expect, it } from 'vitest';
 import { createGroupCoordinators } from '../../../../broker/coordinator/group/group-coordinators.ts';
 import type { ReplicaManager } from '../../../../broker/replication/replica-manager.ts';
@@ -35,6 +36,7 @@ function createCoordinator(table: ReplicaManager | undefined, image = emptyImage
   const watching = new Set<() => void>();
   const calls = { created: 0 };
   const coordinators = createGroupCoordinators({
+timing: defaultGroupTiming,
     statePools: createStatePools(),
     nodeId: nodeId(1),
     clock: time.clockFor('node'),
@@ -105,6 +107,7 @@ describe('group coordinator', () => {
     };
     let onImage = (): void => {};
     const coordinators = createGroupCoordinators({
+timing: defaultGroupTiming,
       statePools: createStatePools(),
       ...{ nodeId: nodeId(1), clock: world.clock, logger, offsetsRetentionMs },
       agreedTime: () => world.clock.wall(),

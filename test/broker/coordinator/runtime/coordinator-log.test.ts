@@ -1,5 +1,6 @@
 /** Runs a group coordinator on a real replica's log. */
 
+import { defaultGroupTiming } from '../../../../proto/model/settings/group-settings.ts';
 import { describe, expect, it } from 'vitest';
 import { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import { PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
@@ -38,6 +39,7 @@ async function replica(limits: Partial<LogLimits> = {}) {
     while (driver.state.role.kind !== 'leader')
       await world.run(new Promise<void>((moved) => void driver.reader.onceChanged(moved)));
     const coordinator = new GroupCoordinator({
+timing: defaultGroupTiming,
       pool: createStatePools().open('groups', '__groups/0'),
       log: new PartitionCoordinatorLog(driver, leaderEpoch(epoch), clock),
       clock,
@@ -215,6 +217,7 @@ describe('coordinator lease', () => {
     ])('does not rely on the broker lease to respond to %s', async (_, send) => {
       const { world, manager, driver, leaderEpoch, ...disruptions } = await startManagedLeader();
       const coordinator = new GroupCoordinator({
+timing: defaultGroupTiming,
         pool: createStatePools().open('groups', '__groups/0'),
         log: new PartitionCoordinatorLog(driver, leaderEpoch, world.clock),
         clock: world.clock,
