@@ -163,8 +163,17 @@ const layers = [
     { reachable: true, path: '^(broker|controller)/|node_modules/(lmdb|pino)/' },
   ),
   forbid(
+    'small-testing-package-needs-no-disk',
+    'highwater-testing runs without native addons, commands or a directory. Pass the part in.',
+    { path: '^tools/testing/small-package\\.ts$' },
+    {
+      reachable: true,
+      path: 'node_modules/(lmdb|koffi|aws-crt)/|^broker/storage/(disk/(node-file-system|directory-lock|linux-calls)|compression/node/)',
+    },
+  ),
+  forbid(
     'virtual-ports-are-for-simulations',
-    'Real nodes and clients do not run on tools/testing/virtual. Take the port as an argument.',
+    'Servers and clients do not run on tools/testing/virtual. Take the port as an argument.',
     { path: '^tools/', pathNot: '^tools/(testing|demo/lab)/' },
     { path: '^tools/testing/virtual/' },
   ),

@@ -24,12 +24,14 @@ import {
 } from './floors/throughput.ts';
 import { mirrorBench } from './mirror/bench.ts';
 import { sustainedBench } from './sustained/bench.ts';
+import { testClusterBench } from './test-cluster/bench.ts';
 import { wideFetchBench } from './wide-fetch/bench.ts';
 
 const benches: Readonly<Record<string, Bench>> = {
   compare: compareBench,
   clients: clientsBench,
   mirror: mirrorBench,
+  'test-cluster': testClusterBench,
   costs: costsBench,
   'wide-fetch': wideFetchBench,
   sustained: sustainedBench,

@@ -62,3 +62,50 @@ jobs:
           node-version-file: .node-version
           cache: npm
       - run: npm ci && npm test
+
+  pack:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version-file: .node-version
+          cache: npm
+      - run: npm ci && npm run pack:client && npm run pack:testing
+      - uses: actions/upload-artifact@v7
+        with:
+          name: small-packages
+          path: "*.tgz"
+
+  # Runs the examples of docs/client/test.md from the tarballs, as a user would.
+  # These jobs have not run yet. Once they have passed, remove continue-on-error.
+  testing-package:
+    needs: pack
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-latest, macos-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 15
+    continue-on-error: true
+    defaults:
+      run:
+        shell: bash
+        working-directory: docs/examples/testing
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version-file: .node-version
+      - uses: actions/download-artifact@v8
+        with:
+          name: small-packages
+          path: docs/examples/testing
+      - run: npm install --ignore-scripts ./*.tgz
+      - run: npm test
+      - run: npx highwater-testing --nodes 1 -- npm --version

@@ -62,7 +62,10 @@ export interface BrokerApi {
 
 export interface BrokerApiOptions
   extends AdmissionOptions,
-    Pick<AdminApiOptions, 'coordinators' | 'storage' | 'settings' | 'backups' | 'queueHolds' | 'groupDefaults'> {
+    Pick<
+      AdminApiOptions,
+      'coordinators' | 'storage' | 'settings' | 'backups' | 'queueHolds' | 'groupDefaults'
+    > {
   readonly nodeId: NodeId;
   readonly agreedTime: () => number;
   readonly metadata: MetadataSource;

@@ -1,10 +1,10 @@
 /**
  * `NodeRuntime` is everything that a node needs from its environment: clock, disk, network and logging.
- * `createNodeRuntime` builds the real one; tests and the simulator substitute their own.
+ * `createProcessRuntime` builds the real one around a machine's storage. The simulator has its own.
  */
 
 import { readdirSync, readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import type { SnapshotSizes } from '../../controller/raft/timing.ts';
 import type { StreamWrapper } from '../../proto/link/link-endpoint.ts';
@@ -20,8 +20,6 @@ import { GrpcServer, type GrpcServerOptions } from '../../proto/rpc/grpc/server.
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { KeyValueOpener } from '../../proto/runtime/key-value.ts';
 import type { Logger, LogThreshold } from '../../proto/runtime/logger.ts';
-import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
-import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
 import { packagePath, packageVersion } from '../../proto/runtime/node/package-files.ts';
 import { pinoLogger } from '../../proto/runtime/node/pino-logger.ts';
@@ -32,7 +30,6 @@ import { withFormatCheck } from '../backup/bucket-check.ts';
 import type { NodeConfig } from '../config/node-settings.ts';
 import type { InternalTopic } from '../coordinator/runtime/coordinator-runtime.ts';
 import { createHttpServer, type HttpServer } from '../listeners/http/http-server.ts';
-import { fileDescriptorLimit } from '../metrics/file-descriptors.ts';
 import type { Authenticator } from '../security/authenticator.ts';
 import { isSharedWithClients } from '../security/certificate-check.ts';
 import {
@@ -44,9 +41,7 @@ import {
   openCertificates,
 } from '../security/certificates.ts';
 import type { InspectionWorker } from '../storage/compression/batch-inspector.ts';
-import { InspectionThreads } from '../storage/compression/node/inspection-threads.ts';
 import type { FileSystem } from '../storage/disk/file-system.ts';
-import { nodeFileSystem } from '../storage/disk/node-file-system.ts';
 import type { LogLimits } from '../storage/log-config.ts';
 import type { ObjectStore } from '../tiering/object-store/object-store.ts';
 import { openObjectStore } from '../tiering/object-store/open.ts';
@@ -125,34 +120,31 @@ export interface ProcessRuntime extends NodeRuntime {
   reload(): void;
 }
 
-export function createNodeRuntime(
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/** The parts of a runtime that differ between real disks and storage in memory. */
+type MachineParts = Pick<
+  NodeRuntime,
+  'clock' | 'fileSystem' | 'keyValue' | 'bootId' | 'absolutePath' | 'fileLimit' | 'inspectionWorker'
+>;
+
+export function createProcessRuntime(
   config: NodeConfig,
-  environment: Readonly<Record<string, string | undefined>> = {},
-  clock: Clock = nodeClock,
+  environment: Environment,
+  machine: MachineParts,
 ): ProcessRuntime {
   const logThreshold = { level: config.logLevel };
   const { logger: rootLogger, flush } = pinoLogger(logThreshold);
   const logger = rootLogger.with({ node: config.nodeId });
-  const threads = environment['UV_THREADPOOL_SIZE'];
-  const files = nodeFileSystem({
-    // libuv uses one thread if the value is not a number.
-    threadPoolSize: threads === undefined ? undefined : Number.parseInt(threads, 10) || 1,
-    maxInlineBytes: config.inlineWriteBytes,
-  });
-  // A stalled commit stops the node after the same time as a stalled log flush.
-  const flushTimeoutMs = 2 * config.diskStallMs;
-  const stores = lmdbKeyValueOpener({ clock, flushTimeoutMs });
+  const { clock, fileLimit } = machine;
   const certificates = openCertificates(config, { logger, clock, readFile: readFileSync });
   const reloadListeners = [() => certificates?.reload()];
   const tls = certificates && listenerTls(certificates, config.requiresClientCertificates);
   const heapBytes = getHeapStatistics().heap_size_limit;
-  const fileLimit = fileDescriptorLimit();
   const shares = shareOpenFiles(config, heapBytes, fileLimit);
   return {
-    clock,
+    ...machine,
     random: nodeRandom,
-    fileSystem: files,
-    keyValue: stores,
     objectStore: config.roles.includes('broker')
       ? config.remoteStorage && withFormatCheck(openObjectStore(config.remoteStorage, environment))
       : undefined,
@@ -183,13 +175,9 @@ export function createNodeRuntime(
       for (const listener of reloadListeners) listener();
     },
     createHttpServer: () => createHttpServer(logger, shares.http, httpTls(certificates, config)),
-    bootId: bootId(),
     heapBytes,
     fetchSessionBytes: heapBytes / 16,
-    fileLimit,
-    inspectionWorker: new InspectionThreads(),
     logLimits: shares.logs,
-    absolutePath: (path) => resolve(path),
     readText: (path) => readFileSync(path, 'utf8'),
     flushLog: flush,
   };
@@ -239,13 +227,4 @@ function linkCredentials(certificates: Certificates | undefined): LinkCredential
   if (certificates?.ca === undefined) return undefined;
   const { cert, key, ca } = certificates;
   return { cert, key, ca };
-}
-
-/** Empty if unavailable, in which case every unclean shutdown is treated as a power loss. */
-function bootId(): string {
-  try {
-    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
-  } catch {
-    return '';
-  }
 }

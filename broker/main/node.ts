@@ -1,9 +1,11 @@
 /** Starts a complete node: its roles, with authentication, the HTTP listener and Kafka's protocol. */
+import type { BrokerApi } from '../api/broker-api.ts';
 import type { NodeConfig } from '../config/node-settings.ts';
 import { KafkaListener } from '../listeners/kafka/kafka-listener.ts';
+import type { KafkaRouter } from '../listeners/kafka/router.ts';
 import { createKafkaRouter } from '../listeners/kafka/routes.ts';
 import { createAccessControl } from '../security/access-setup.ts';
-import { type RunningNode, startLifecycle } from './lifecycle.ts';
+import { type Frontends, type RunningNode, startLifecycle } from './lifecycle.ts';
 import { NodeHttp, type StartConsole } from './node-http.ts';
 import type { NodeRuntime } from './node-runtime.ts';
 
@@ -19,12 +21,23 @@ export function startNode(
   signal: AbortSignal,
   startConsole?: StartConsole,
 ): Promise<RunningNode> {
-  return startLifecycle(config, runtime, signal, {
+  const routerFor = (api: BrokerApi) => createKafkaRouter(api, runtime.fetchSessionBytes);
+  const frontends = createFrontends(config, runtime, routerFor, startConsole);
+  return startLifecycle(config, runtime, signal, frontends);
+}
+
+export function createFrontends(
+  config: NodeConfig,
+  runtime: NodeRuntime,
+  routerFor: (api: BrokerApi) => KafkaRouter,
+  startConsole: StartConsole | undefined,
+): Frontends {
+  return {
     createAccessControl: (cluster) => createAccessControl(config, runtime, cluster),
     listenHttp: (readiness) => NodeHttp.listen(config, runtime, readiness, startConsole),
     serveKafka(server, api, access, policyOf) {
       const listener = new KafkaListener({
-        router: createKafkaRouter(api, runtime.fetchSessionBytes),
+        router: routerFor(api),
         partitionCount: () => api.routing.partitionCount,
         isBacklogged: (connection) => api.produce.isBacklogged(connection),
         admission: api.admission,
@@ -35,5 +48,5 @@ export function startNode(
       });
       server.sharePort(listener);
     },
-  });
+  };
 }

@@ -12,13 +12,13 @@ import {
 } from '@opentelemetry/sdk-trace';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.ts';
-import { startCluster } from '../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../tools/testing/dev-cluster.ts';
 import { nextRecord, readAll } from './support/records.ts';
 
-let cluster: Awaited<ReturnType<typeof startCluster>>;
+let cluster: Awaited<ReturnType<typeof startDevCluster>>;
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 1 });
+  cluster = await startDevCluster({ nodes: 1 });
 });
 afterAll(() => cluster.close());
 

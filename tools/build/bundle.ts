@@ -1,7 +1,7 @@
 /**
  * The last build step: bundles the CLI into a few chunks, because resolving and reading hundreds of
  * modules is a large part of start-up time. Each command still loads only the chunks that it needs.
- * It also builds the client's package, a CommonJS copy of `highwater/testing`, the web console and
+ * It also builds the two small packages, a CommonJS copy of `highwater/testing`, the web console and
  * the lab.
  */
 
@@ -21,6 +21,7 @@ import { consoleGuides } from '../console/guides.ts';
 import { buildClientPackage } from './client-package.ts';
 import { commonJsOptions } from './commonjs.ts';
 import { buildLabPage } from './lab-page.ts';
+import { buildTestingPackage } from './testing-package.ts';
 
 const chunkDirectory = 'command';
 
@@ -52,11 +53,12 @@ for (const name of readdirSync(packagePath(`dist/${chunkDirectory}`))) {
 chmodSync(packagePath('dist/tools/cli/highwater.cjs'), 0o755);
 
 await buildClientPackage();
+await buildTestingPackage();
 
 // Jest cannot require an ES module. Node and bundlers can, and skip this copy through the
 // `module-sync` and `module` export conditions.
 await build({
-  entryPoints: [packagePath('tools/testing/cluster.ts')],
+  entryPoints: [packagePath('tools/testing/index.ts')],
   outfile: packagePath('dist/commonjs/testing.cjs'),
   packages: 'external',
   ...commonJsOptions,

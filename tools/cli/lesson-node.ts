@@ -1,7 +1,7 @@
 /** The program that each node of a lesson runs: `highwater server`, observed by a `NodeReporter`. */
 
 import { loadConfig } from '../../broker/main/config.ts';
-import { createNodeRuntime } from '../../broker/main/node-runtime.ts';
+import { createNodeRuntime } from '../../broker/main/disk-runtime.ts';
 import { NodeReporter } from '../demo/lessons/harness/node-reporter.ts';
 import type { Command, CommandContext } from '../lib/command-line/command.ts';
 import { runCommandLine } from '../lib/command-line/command-line.ts';

@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type ControlledNode, demoTimes, type NodeAction } from '../console/messages.ts';
-import type { Cluster } from '../testing/cluster.ts';
+import type { InProcessCluster } from '../testing/in-process-cluster.ts';
 import type { Network } from '../testing/network.ts';
 import type { ProcessNode } from '../testing/process-node.ts';
 
@@ -103,10 +103,10 @@ const slowMs = 200;
 
 /** Controls nodes that run in this process. */
 export class InProcessControl extends BaseControl {
-  readonly #cluster: Cluster;
+  readonly #cluster: InProcessCluster;
   readonly #http: readonly string[];
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: InProcessCluster) {
     const http = cluster.httpAddresses;
     super(
       Array.from(http.keys(), (index) => index + 1),

@@ -14,17 +14,11 @@ import {
 import { defaultBrokers } from '../lib/command-line/default-brokers.ts';
 import type { Output } from '../lib/command-line/output.ts';
 import { configOption, parseSettings } from '../lib/command-line/settings.ts';
-import { Cluster } from '../testing/cluster.ts';
+import { startDevCluster } from '../testing/dev-cluster.ts';
 import { distanceWarnings } from '../testing/distance-warnings.ts';
 import { ProcessNetwork } from '../testing/faults/process-network.ts';
-import {
-  type DevLayout,
-  defaultClientPort,
-  devLayout,
-  devNodeCount,
-  devSettings,
-  requirePort,
-} from '../testing/layout.ts';
+import type { InProcessCluster } from '../testing/in-process-cluster.ts';
+import { type DevLayout, devSettings } from '../testing/layout.ts';
 import {
   Network,
   type NetworkDescription,
@@ -33,6 +27,12 @@ import {
   parseNetwork,
 } from '../testing/network.ts';
 import { ProcessNode } from '../testing/process-node.ts';
+import {
+  defaultClientPort,
+  devLayout,
+  devNodeCount,
+  requirePort,
+} from '../testing/saved-layout.ts';
 import { InProcessControl, ProcessControl } from './cluster-control.ts';
 import { type LessonHost, startConsoleProxy } from './console-proxy.ts';
 
@@ -120,7 +120,7 @@ async function runInProcess(context: CommandContext, lessons?: LessonHost): Prom
 }
 
 /** Returns undefined if interrupted before the cluster is ready. */
-async function startInProcess(context: CommandContext): Promise<Cluster | undefined> {
+async function startInProcess(context: CommandContext): Promise<InProcessCluster | undefined> {
   const count = nodeCount(context);
   const data = context.option('data');
   const network = readNetwork(context, data);
@@ -133,7 +133,7 @@ async function startInProcess(context: CommandContext): Promise<Cluster | undefi
   };
   const timeout = AbortSignal.timeout(readyTimeoutMs);
   try {
-    return await Cluster.start(options, AbortSignal.any([context.signal, timeout]), (message) =>
+    return await startDevCluster(options, AbortSignal.any([context.signal, timeout]), (message) =>
       context.output.note(message),
     );
   } catch (caught) {

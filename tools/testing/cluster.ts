@@ -1,28 +1,15 @@
-/**
- * `highwater/testing`: a whole cluster in one process, with real nodes and real connections on free
- * ports. Tests can kill, pause, isolate and slow its nodes, and put a network between them.
- * `highwater dev` uses it too.
- * @module highwater/testing
- */
+/** The public types of a test cluster, which `highwater-testing` and `highwater/testing` share. */
 
-import { mkdtempSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { createNodeConfig } from '../../broker/config/node-settings.ts';
-import { type RunningNode, startNode } from '../../broker/main/node.ts';
-import { rejectUnknownOptions, validateOptions } from '../../client/validation.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
-import { rejectFakeTimers } from '../../proto/runtime/node/fake-timers.ts';
-import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
-import { rejectOldNode } from '../../proto/runtime/node/node-version.ts';
-import { sleep } from '../../proto/runtime/sleep.ts';
-import { endOfTick } from '../../proto/runtime/tick.ts';
-import { distanceWarnings } from './distance-warnings.ts';
-import { createFaultyRuntime, type FaultInjector } from './faults/faulty-runtime.ts';
-import { type DevLayout, type DevNode, devLayout, devNodeCount, devSettings } from './layout.ts';
-import { Network, type NetworkDescription } from './network.ts';
+import type { SettingName } from '../../broker/config/node-settings.ts';
+import type { AclSpec } from '../../client/admin/access-admin.ts';
+import type { TopicConfig, TopicDefaults } from '../../proto/model/settings/topic-config.ts';
+import type { BrokerDefaultName } from '../../proto/model/settings/topic-defaults.ts';
+import type { ByteSize } from '../../proto/model/settings/units.ts';
+import type { WaitOptions } from './helpers/wait.ts';
+import type { Network, NetworkDescription } from './network.ts';
+import type { RequestFaults } from './requests/fault.ts';
 
+export type { WaitOptions } from './helpers/wait.ts';
 export type {
   Bandwidth,
   LinkEnd,
@@ -31,343 +18,194 @@ export type {
   NetworkLink,
   NetworkPreset,
 } from './network.ts';
+export type {
+  ErrorName,
+  Fault,
+  FaultHit,
+  RequestFaults,
+  RequestKind,
+  RequestSelector,
+} from './requests/fault.ts';
 
-import { startConsole } from '../console/server/start-console.ts';
-
+/** Options for `startCluster`. */
 export interface ClusterOptions {
   /**
-   * Number of nodes, each both a broker and a controller.
+   * The number of nodes, each both a broker and a controller.
    * @defaultValue 3
    */
-  readonly nodes?: number;
-  /** Data directory. By default, a temporary directory that `close` removes. */
-  readonly data?: string;
-  /** First of a range of ports to use if it is free. By default, any free ports. */
-  readonly port?: number;
-  /** Settings for every node, such as `{ 'session-ms': '500' }`. */
-  readonly settings?: Readonly<Record<string, string>>;
+  readonly nodes?: number | undefined;
+  /** Topics to create, by name or with their settings and records. */
+  readonly topics?: readonly (string | TopicSetup)[] | undefined;
+  /** Defaults for all topics under Kafka's names, such as `num.partitions` or `log.retention.ms`. */
+  readonly topicDefaults?:
+    | (TopicDefaults & { readonly [Name in BrokerDefaultName]?: string | number | boolean })
+    | undefined;
+  /**
+   * What happens when a Kafka client asks for a missing topic. With `'like-kafka'`, the topic is
+   * created, but that request fails with `UNKNOWN_TOPIC_OR_PARTITION`. With `'at-once'`, it succeeds.
+   * @defaultValue 'like-kafka'
+   */
+  readonly autoCreateTopics?: 'like-kafka' | 'at-once' | 'off' | undefined;
+  /** Passwords by user name, for PLAIN and SCRAM. Turns authentication on. */
+  readonly users?: Readonly<Record<string, string>> | undefined;
+  /** Accepts OAUTHBEARER tokens that have no signature, as the user in `sub`. Turns authentication on. */
+  readonly unsignedTokens?: boolean | undefined;
+  /** The rights of clients that have signed in. Without this option, they may do everything. */
+  readonly acls?: readonly AclSetup[] | undefined;
+  /** The client port of node 1, which must be free. The other nodes get the next ones. By default, any free ports. */
+  readonly port?: number | undefined;
+  /** Settings for every node, such as `{ 'session-ms': 600 }`. */
+  readonly settings?: { readonly [Name in SettingName]?: string | number | boolean } | undefined;
   /**
    * The distances between the nodes and to the clients, such as `'regions'`. Without it there are
    * none, and only the links between nodes can be changed later.
    */
-  readonly network?: NetworkDescription;
+  readonly network?: NetworkDescription | undefined;
+  /**
+   * The size of each node's disk in memory, from 32 MiB. A node whose disk is full refuses records.
+   * @defaultValue '512MiB'
+   */
+  readonly diskBytes?: ByteSize | undefined;
+  /** Set this for a cluster that is meant to be idle at times. Others warn that they were not closed. */
+  readonly longLived?: boolean | undefined;
 }
 
-const optionNames: Readonly<Record<keyof ClusterOptions, true>> = {
-  nodes: true,
-  data: true,
-  port: true,
-  settings: true,
-  network: true,
-};
+/** A topic that a cluster starts with. A result of the client's `defineTopic` is one too. */
+export interface TopicSetup {
+  readonly name: string;
+  /** @defaultValue `num.partitions`, or else 1 */
+  readonly partitions?: number | undefined;
+  /** @defaultValue `default.replication.factor`, or else one for each node, up to 3 */
+  readonly replicationFactor?: number | undefined;
+  /** Topic settings under Kafka's names. */
+  readonly config?: TopicConfig | undefined;
+  /** Records to write, in order. A string or a buffer is a record with only a value. */
+  readonly records?: readonly (string | Uint8Array | RecordSetup)[] | undefined;
+}
 
-/** Called when a node stops on a fatal error, where a real process would have exited. */
-type OnFailure = (failure: HighwaterError) => void;
+/** A record that a topic starts with. */
+export interface RecordSetup {
+  readonly key?: string | Uint8Array | null;
+  readonly value?: string | Uint8Array | null;
+  readonly headers?: Readonly<Record<string, string | Uint8Array | null>>;
+  /** @defaultValue the key's partition, as in Kafka, or without a key each partition in turn */
+  readonly partition?: number;
+  /** Milliseconds since the Unix epoch. */
+  readonly timestamp?: number;
+}
 
-/** A running cluster. Nodes are numbered from 1. */
-export class Cluster implements AsyncDisposable {
+/** An ACL that a cluster starts with. */
+export interface AclSetup extends AclSpec {
+  /** Forbids the operations instead of allowing them. */
+  readonly deny?: boolean | undefined;
+}
+
+/** A record that a test has read. Text is decoded as UTF-8. */
+export interface TopicRecord {
+  readonly partition: number;
+  readonly offset: number;
+  /** Milliseconds since the Unix epoch. */
+  readonly timestamp: number;
+  readonly key: string | null;
+  readonly value: string | null;
+  /** If a name repeats, its last value. */
+  readonly headers: Readonly<Record<string, string | null>>;
+  readonly keyBytes: Buffer | null;
+  readonly valueBytes: Buffer | null;
+}
+
+/** Selects the records of a topic. */
+export interface ReadOptions extends WaitOptions {
+  /** @defaultValue all partitions */
+  readonly partition?: number | undefined;
+  /** Leaves out the records for which this returns false. */
+  readonly where?: ((record: TopicRecord) => boolean) | undefined;
+  /**
+   * `'uncommitted'` includes the records of open and aborted transactions.
+   * @defaultValue 'committed'
+   */
+  readonly isolation?: 'committed' | 'uncommitted' | undefined;
+}
+
+/** Options for {@link Cluster.waitForGroup}. */
+export interface GroupWaitOptions extends WaitOptions {
+  /** Also waits until the group has exactly this many members. */
+  readonly members?: number | undefined;
+}
+
+/** Options for moving a leader or a coordinator. */
+export interface MoveOptions extends WaitOptions {
+  /** @defaultValue the next replica that is in sync */
+  readonly to?: number | undefined;
+}
+
+/** A group's name, or a transactional ID. */
+export type CoordinatorKey = string | { readonly transactionalId: string };
+
+/** A running test cluster. Nodes are numbered from 1. */
+export interface Cluster extends AsyncDisposable {
+  /** The `host:port` of each node, for Kafka's clients and Highwater's. */
+  readonly brokers: string[];
+  /** The HTTP address of each node, which serves its metrics and health checks. */
+  readonly httpAddresses: readonly string[];
+  /** Makes chosen requests fail, wait or lose their response. */
+  readonly faults: RequestFaults;
   /** Changes, slows, cuts and resets links while the cluster runs. */
   readonly network: Network;
-  readonly #layout: DevLayout;
-  readonly #options: ClusterOptions;
-  readonly #directory: string;
-  readonly #nodes = new Map<number, HostedNode>();
+
+  /** Returns the records that a topic has now, ordered by partition and then by offset. */
+  read(topic: string, options?: ReadOptions): Promise<TopicRecord[]>;
+  /** Waits until a topic has at least `count` records, by default 1, and returns all that it has. */
+  waitForRecords(topic: string, count?: number, options?: ReadOptions): Promise<TopicRecord[]>;
+  /** Waits until a consumer group is stable, and has committed every record that it has to read. */
+  waitForGroup(group: string, options?: GroupWaitOptions): Promise<void>;
   /**
-   * The latest start or stop of each node. These run one at a time per node, because each holds the
-   * node's ports and data directory until it finishes.
+   * Ends all faults, and gives the cluster the contents that it started with. Groups and queues whose
+   * members are still connected go on, and their topics are emptied instead of being created again.
    */
-  readonly #operations = new Map<number, Promise<void>>();
-  /** The fatal error of each failed node, until the node is killed or restarted. */
-  readonly #failures = new Map<number, HighwaterError>();
-  readonly #onFailure: OnFailure;
-  readonly #stop = new AbortController();
-  #closing: Promise<void> | undefined;
+  reset(options?: WaitOptions): Promise<void>;
 
-  private constructor(
-    { layout, directory, network }: { layout: DevLayout; directory: string; network: Network },
-    options: ClusterOptions,
-    onFailure: OnFailure,
-  ) {
-    this.network = network;
-    this.#onFailure = onFailure;
-    this.#layout = layout;
-    this.#directory = directory;
-    this.#options = options;
-  }
-
+  /** Returns the node that leads a partition, by default partition 0. It waits for an election. */
+  leaderOf(topic: string, partition?: number, options?: WaitOptions): Promise<number>;
+  /** Hands a partition, by default partition 0, to another replica. Returns the new leader. */
+  moveLeader(topic: string, partition?: number, options?: MoveOptions): Promise<number>;
+  /** Returns the node that coordinates a group or a transactional ID. */
+  coordinatorOf(key: CoordinatorKey, options?: WaitOptions): Promise<number>;
+  /** Hands a group or a transactional ID to another node, and returns that. */
+  moveCoordinator(key: CoordinatorKey, options?: MoveOptions): Promise<number>;
+  /** Rebalances a group by adding a member and removing it again. Resolves when the group is stable. */
+  rebalance(group: string, options?: WaitOptions): Promise<void>;
   /**
-   * Resolves once every node is ready. Aborting `signal` before then closes the cluster.
-   * @internal
+   * Removes a member from a group, as if its session had timed out, and returns its member ID.
+   * @param member - A member ID, instance ID or client ID. By default, the first member.
    */
-  static async start(
-    options: ClusterOptions = {},
-    signal?: AbortSignal,
-    warn = (message: string): void => process.emitWarning(message),
-  ): Promise<Cluster> {
-    rejectOldNode();
-    rejectFakeTimers();
-    const { nodes = 1 } = validateOptions(options, 'startCluster');
-    rejectUnknownOptions(options, optionNames, 'startCluster');
-    if (!Number.isInteger(nodes) || nodes < 1)
-      throw new HighwaterError(
-        'INVALID_REQUEST',
-        `invalid node count ${nodes}: expected a positive integer`,
-      );
-    const network = new Network(
-      options.network,
-      devNodeCount(options.data, options.nodes),
-      options.network === undefined ? 'if-described' : 'always',
-    );
-    for (const warning of distanceWarnings(network, options.settings)) warn(warning);
-    const directory = options.data ?? mkdtempSync(join(tmpdir(), 'highwater-'));
-    const layout = await devLayout(directory, {
-      count: options.nodes,
-      ...(options.port === undefined ? {} : { port: options.port }),
-    });
-    const cluster = new Cluster({ layout, directory, network }, options, ({ message }) =>
-      warn(message),
-    );
-    // Nodes that cannot reach each other never finish starting.
-    const stop = (): void => cluster.#stop.abort();
-    signal?.addEventListener('abort', stop);
-    try {
-      if (signal?.aborted === true) stop();
-      await Promise.all(cluster.#layout.nodes.map(({ id }) => cluster.restart(id)));
-      await cluster.#ready(signal);
-    } catch (caught) {
-      await cluster.close();
-      throw caught;
-    } finally {
-      signal?.removeEventListener('abort', stop);
-    }
-    return cluster;
-  }
-
-  /** Addresses for `connect({ brokers })`. */
-  get brokers(): readonly string[] {
-    return this.#layout.nodes.map((node) => node.grpc);
-  }
-
-  /** A port reserved for the cluster-wide web console of `highwater dev`. */
-  get consolePort(): number {
-    return this.#layout.consolePort;
-  }
-
-  /** The HTTP address of each node, which serves its web console, metrics and health checks. */
-  get httpAddresses(): readonly string[] {
-    return this.#layout.nodes.map((node) => node.http);
-  }
-
-  /** False for a node that was killed, or has failed. */
-  isRunning(id: number): boolean {
-    return this.#nodes.has(id);
-  }
-
-  /**
-   * Resolves once all running nodes are ready, except paused or isolated ones. Rejects if a node
-   * has failed.
-   */
-  ready(): Promise<void> {
-    return this.#ready();
-  }
-
-  async #ready(signal?: AbortSignal): Promise<void> {
-    const isWaiting = ({ node }: HostedNode, _at: number, all: readonly HostedNode[]): boolean =>
-      !node.readiness.isReady ||
-      // A node that was cut off may not know yet that it has been fenced, but the others do.
-      all.some((other) => other.node.broker?.image.brokers.get(node.nodeId)?.state === 'fenced');
-    const isServing = (): boolean =>
-      ![...this.#nodes.values()].filter(({ outages }) => outages.size === 0).some(isWaiting);
-    for (;;) {
-      rejectFakeTimers();
-      const [failure] = this.#failures.values();
-      if (failure !== undefined) throw failure;
-      if (isServing()) return;
-      if (signal?.aborted === true)
-        throw new HighwaterError(
-          'CANCELLED',
-          'the cluster was stopped before its nodes were ready',
-        );
-      await sleep(nodeClock, 5);
-    }
-  }
+  expelMember(group: string, member?: string, options?: WaitOptions): Promise<string>;
 
   /** Stops a node immediately, as in a crash. Its data is kept. */
-  async kill(id: number): Promise<void> {
-    this.#requireNode(id);
-    rejectFakeTimers();
-    await this.#enqueue(id, () => this.#killNow(id));
-  }
-
-  /** Starts a node again with its existing data, killing it first if it is running. */
-  async restart(id: number): Promise<void> {
-    const node = this.#requireNode(id);
-    rejectFakeTimers();
-    await this.#enqueue(id, async () => {
-      await this.#killNow(id);
-      await this.#start(node);
-    });
-  }
-
+  kill(node: number): Promise<void>;
+  /** Stops a node without a word to the other nodes, and loses the writes that it had not flushed. */
+  cutPower(node: number): Promise<void>;
+  /** Stops a node and empties its disk. After `restart`, it copies its replicas from the others. */
+  wipe(node: number): Promise<void>;
+  /** Starts a node again, killing it first if it is running. */
+  restart(node: number): Promise<void>;
   /** Suspends a node's timers and incoming traffic, like SIGSTOP. */
-  pause(id: number): void {
-    const { outages, faults } = this.#requireRunning(id);
-    outages.add('paused');
-    faults.pause();
-  }
-
+  pause(node: number): void;
   /** Resumes a paused node and delivers everything that was held back. */
-  resume(id: number): void {
-    const { outages, faults } = this.#requireRunning(id);
-    outages.delete('paused');
-    faults.resume();
-  }
-
+  resume(node: number): void;
   /** Cuts and resets a node's links to the other nodes, and refuses its clients. */
-  isolate(id: number): void {
-    const { outages, faults } = this.#requireRunning(id);
-    outages.add('isolated');
-    this.network.cutBoth(id, 'nodes');
-    this.network.reset(id, 'nodes');
-    faults.refuseClients(true);
-  }
-
+  isolate(node: number): void;
   /** Reconnects an isolated node. */
-  heal(id: number): void {
-    const { outages, faults } = this.#requireRunning(id);
-    if (!outages.delete('isolated')) return;
-    const others = this.#layout.nodes
-      .map((node) => node.id)
-      .filter((other) => !this.#nodes.get(other)?.outages.has('isolated'));
-    this.network.heal(id, others);
-    this.network.heal(others, id);
-    faults.refuseClients(false);
-  }
-
+  heal(node: number): void;
   /**
    * Adds `ms` to the delay of every link to a node. Pass 0 to remove it. Clients have links only in
    * a cluster that was started with a `network`.
    */
-  slow(id: number, ms: number): void {
-    if (!Number.isFinite(ms) || ms < 0)
-      throw new HighwaterError(
-        'INVALID_REQUEST',
-        `invalid delay ${ms}: expected a non-negative number of milliseconds`,
-      );
-    const hosted = this.#requireRunning(id);
-    for (const { from, to, state } of this.network.routes)
-      if (to === id && (from !== 'client' || this.network.hasClientLinks))
-        this.network.set({ from, to, delay: Math.max(0, state.delayMs + ms - hosted.slowedMs) });
-    hosted.slowedMs = ms;
-  }
-
-  /** Kills every node, including those still starting, and removes a temporary data directory. */
-  close(): Promise<void> {
-    rejectFakeTimers();
-    this.#closing ??= this.#close();
-    return this.#closing;
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close();
-  }
-
-  async #close(): Promise<void> {
-    this.#stop.abort();
-    // kafkajs resolves `disconnect` before its sockets have closed, and logs a reset as an error.
-    // The close takes a tick each to be sent, received and answered.
-    for (let tick = 0; tick < 3; tick++) await endOfTick(nodeClock);
-    await Promise.all(this.#layout.nodes.map(({ id }) => this.kill(id)));
-    // Lets the clients learn that their connections have closed.
-    this.network.healAll();
-    if (this.#options.data === undefined)
-      await rm(this.#directory, { recursive: true, force: true, maxRetries: 5 });
-  }
-
-  /** Runs `operation` once the node's previous operation has settled. */
-  #enqueue(id: number, operation: () => Promise<void>): Promise<void> {
-    const pending = this.#operations.get(id)?.then(operation, operation) ?? operation();
-    const cleanUp = (): void => {
-      if (this.#operations.get(id) === pending) this.#operations.delete(id);
-    };
-    this.#operations.set(id, pending);
-    pending.then(cleanUp, cleanUp);
-    return pending;
-  }
-
-  /** Kills a node if it is running. `failure` is set if the cause was a fatal error. */
-  async #killNow(id: number, failure?: HighwaterError): Promise<void> {
-    if (failure === undefined) this.#failures.delete(id);
-    else this.#failures.set(id, failure);
-    const entry = this.#nodes.get(id);
-    if (entry === undefined) return;
-    this.heal(id);
-    if (entry.slowedMs > 0) this.slow(id, 0);
-    this.#nodes.delete(id);
-    entry.faults.beforeKill();
-    await entry.node.kill();
-    await entry.faults.afterKill();
-  }
-
-  async #start(node: DevNode): Promise<void> {
-    if (this.#stop.signal.aborted) throw new HighwaterError('CLOSED', 'the cluster is closed');
-    const config = createNodeConfig({
-      'log-level': 'silent',
-      'disk-reserve-bytes': '0',
-      rack: this.network.rackOf(node.id),
-      ...Object.fromEntries(devSettings(this.#layout, node)),
-      ...this.#options.settings,
-    });
-    const { runtime, faults } = createFaultyRuntime(config, this.network);
-    const running = await startNode(config, runtime, this.#stop.signal, startConsole);
-    this.#nodes.set(node.id, { node: running, faults, outages: new Set(), slowedMs: 0 });
-    void running.failed.then((cause) =>
-      this.#enqueue(node.id, () => this.#onNodeFailed(running, cause)),
-    );
-  }
-
-  /** Kills a failed node, which would otherwise keep serving without working storage. */
-  async #onNodeFailed(node: RunningNode, cause: unknown): Promise<void> {
-    const id = node.nodeId;
-    // Errors from a node that was already killed are caused by the kill.
-    if (this.#nodes.get(id)?.node !== node) return;
-    const { code, message } = HighwaterError.from(cause);
-    const failure = new HighwaterError(code, `node ${id} stopped after a fatal error: ${message}`, {
-      cause,
-    });
-    this.#onFailure(failure);
-    // The failed component may fail again while closing.
-    await this.#killNow(id, failure).catch(() => undefined);
-  }
-
-  #requireRunning(id: number): HostedNode {
-    this.#requireNode(id);
-    const entry = this.#nodes.get(id);
-    if (entry === undefined)
-      throw new HighwaterError(
-        'UNKNOWN_BROKER',
-        `node ${id} is not running; start it with restart(${id})`,
-      );
-    return entry;
-  }
-
-  #requireNode(id: number): DevNode {
-    const node = this.#layout.nodes.find((entry) => entry.id === id);
-    if (node === undefined)
-      throw new HighwaterError('UNKNOWN_BROKER', `the cluster has no node ${id}`);
-    return node;
-  }
-}
-
-interface HostedNode {
-  readonly node: RunningNode;
-  readonly faults: FaultInjector;
-  /** The faults that currently keep the node from serving. */
-  readonly outages: Set<'paused' | 'isolated'>;
-  slowedMs: number;
-}
-
-/** Starts a cluster for a test: `await using cluster = await startCluster({ nodes: 3 })`. */
-export function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
-  return Cluster.start(options);
+  slow(node: number, ms: number): void;
+  /** False for a node that was stopped, or has failed. */
+  isRunning(node: number): boolean;
+  /** Resolves once the running nodes are ready and in sync, except paused or isolated ones. Rejects if a node has failed. */
+  ready(options?: WaitOptions): Promise<void>;
+  /** Stops every node and frees the ports. */
+  close(): Promise<void>;
 }

@@ -35,7 +35,8 @@ export function createGroupCoordinators(options: GroupCoordinatorsOptions): Grou
     {
       topic,
       stateKind: 'groups',
-      create: (base) => new GroupCoordinator({ ...base, image, patterns, logger, busyBytes, timing }),
+      create: (base) =>
+        new GroupCoordinator({ ...base, image, patterns, logger, busyBytes, timing }),
       correctSalvage(salvage) {
         // Any group may have lost a member, on which the assignments of the others depend.
         const groups = salvage.stateOf(groupStateMachine);

@@ -58,6 +58,9 @@ const brokerNames = {
 /** The name of a topic setting that can have a cluster-wide default. */
 export type InheritableSettingName = keyof typeof brokerNames;
 
+/** The name that Kafka's brokers have for such a default. */
+export type BrokerDefaultName = (typeof brokerNames)[InheritableSettingName];
+
 const creationDefinitions = {
   'num.partitions': {
     type: { kind: 'integer', min: 1, max: limits.maxChangePartitions, unit: 'count' },

@@ -75,8 +75,9 @@ function withNested(declaration: protobuf.ReflectionObject): protobuf.Reflection
 
 function encodeFile({ name, package: packageName, imports, declared }: ParsedFile): Buffer {
   // Loaded on demand to keep it out of node start-up.
-  const require = createRequire(import.meta.url);
-  const { FileDescriptorProto } = require('protobufjs/ext/descriptor.js') as typeof descriptor;
+  const { FileDescriptorProto } = createRequire(import.meta.url)(
+    'protobufjs/ext/descriptor.js',
+  ) as typeof descriptor;
   const file = FileDescriptorProto.fromObject({
     name,
     package: packageName,

@@ -44,8 +44,7 @@ function loadMethod(
   service: string,
   name: string,
 ): ProtoLoader.MethodDefinition<object, object> {
-  const require = createRequire(import.meta.url);
-  const loader = require('@grpc/proto-loader') as typeof ProtoLoader;
+  const loader = createRequire(import.meta.url)('@grpc/proto-loader') as typeof ProtoLoader;
   const definitions = loader.loadSync(packagePath(`proto/schema/${file}`), { defaults: true });
   const method = (definitions[service] as ProtoLoader.ServiceDefinition | undefined)?.[name];
   invariant(method !== undefined, `${file} declares ${service}.${name}`);

@@ -5,7 +5,7 @@ import { connect } from '../../../client/connect.ts';
 import { fetchApi, produceApi } from '../../../proto/kafka/messages/records.ts';
 import { emptyImage } from '../../../proto/metadata/image.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { acl } from '../../support/acls.ts';
 import {
@@ -157,7 +157,7 @@ describe('an operator can remove', { tags: 'slow' }, () => {
   });
 
   it('the quota on request time that all clients share without authentication', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using first = await connect({ brokers: cluster.brokers });
     await first.admin.quotas.set('User:anonymous', tiny);
     await using second = await connect({ brokers: cluster.brokers });

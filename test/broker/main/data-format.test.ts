@@ -13,7 +13,7 @@ import { nodeFileSystem } from '../../../broker/storage/disk/node-file-system.ts
 import { bucketFormat, encodeManifest } from '../../../broker/tiering/bucket-format.ts';
 import { DirectoryStore } from '../../../broker/tiering/object-store/directory-store.ts';
 import { Manifest } from '../../../proto/generated/highwater/tiering/v1/bucket.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { runHighwater } from '../../support/backup-commands.ts';
 import { readTree } from '../../support/read-tree.ts';
@@ -91,7 +91,7 @@ describe.each([
     it('stops a broker from starting', () =>
       expectUnchanged(key, header, (root) =>
         expect(
-          startCluster({ settings: { 'remote-storage': `file://${root}` } }),
+          startDevCluster({ settings: { 'remote-storage': `file://${root}` } }),
         ).rejects.toMatchObject(refusal),
       ));
 

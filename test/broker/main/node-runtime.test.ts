@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
+import { createNodeRuntime } from '../../../broker/main/disk-runtime.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { putOf } from '../../proto/runtime/key-value.conformance.ts';

@@ -1,6 +1,6 @@
 import { createNodeConfig, type NodeConfig } from '../../../broker/config/node-settings.ts';
+import { createNodeRuntime } from '../../../broker/main/disk-runtime.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
-import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { startConsole } from '../../../tools/console/server/start-console.ts';
 
 /** Starts a single-node cluster on free loopback ports, the way `highwater server` would. */

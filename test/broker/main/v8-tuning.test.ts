@@ -12,7 +12,7 @@ describe('V8 flags', () => {
   it.each([
     ['are changed by default', 'broker/main/v8-tuning', tuneAll, '', true],
     ['are left alone with HIGHWATER_V8_TUNING=off', 'broker/main/v8-tuning', tuneAll, 'off', false],
-    ['are left alone by an in-process cluster', 'tools/testing/cluster', runCluster, '', false],
+    ['are left alone by an in-process cluster', 'tools/testing/index', runCluster, '', false],
   ])('%s', { tags: 'slow' }, async (_, module, code, setting, isChanged) => {
     // The tag is a hash of V8's version and flags.
     const script = `

@@ -5,7 +5,7 @@ import { connect } from '../../../client/connect.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 
 /** Returns the samples of one metric from all nodes, without the metric's name. */
 async function scrape(addresses: readonly string[], metric: string): Promise<string[]> {
@@ -24,7 +24,7 @@ describe('consumer lag metrics', () => {
   it('cover each partition once, including those that the coordinator does not host', {
     tags: 'slow',
   }, async () => {
-    await using cluster = await startCluster({ nodes: 2 });
+    await using cluster = await startDevCluster({ nodes: 2 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 't', assignment: [[1], [2]] });
     const timestamp = Date.now() - 1_000_000;
@@ -45,7 +45,7 @@ describe('consumer lag metrics', () => {
   });
 
   it('keep the largest lags when there are too many series', { tags: 'slow' }, async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 't', partitions: 50 });
     await client.producer().send({ topic: 't', partition: 49, value: 'v' });

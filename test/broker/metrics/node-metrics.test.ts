@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../../client/index.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 
 describe('node metrics', () => {
   it('counts an offline partition on nodes that do not host it', async () => {
-    await using cluster = await startCluster({ nodes: 3 });
+    await using cluster = await startDevCluster({ nodes: 3 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', assignment: [[3], [1]] });
     const offline = async () => {
@@ -17,7 +17,7 @@ describe('node metrics', () => {
   });
 
   it('reports at most 2,000 queue partitions, and counts the rest', { tags: 'slow' }, async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'jobs', partitions: 201 });
     for (let at = 0; at < 10; at++)

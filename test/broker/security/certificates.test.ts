@@ -6,7 +6,7 @@ import tls from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createNodeConfig } from '../../../broker/config/node-settings.ts';
-import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
+import { createNodeRuntime } from '../../../broker/main/disk-runtime.ts';
 import { checkNodeCertificate } from '../../../broker/security/certificate-check.ts';
 import { findCertificatePath } from '../../../broker/security/certificate-path.ts';
 import { type Certificates, openCertificates } from '../../../broker/security/certificates.ts';

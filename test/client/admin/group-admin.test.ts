@@ -5,7 +5,7 @@ import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { limits } from '../../../proto/model/limits/limits.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { rejection } from '../support/rejection.ts';
 
@@ -34,7 +34,7 @@ describe('GroupAdmin.list', () => {
   });
 
   it('gets at most maxGroups per ListGroups response, or all groups if it is 0', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1 });
     for (const group of 'cab')
@@ -62,7 +62,7 @@ describe('GroupAdmin.describe', () => {
   it('reports lag for partitions that have no replica on the coordinator', {
     tags: 'slow',
   }, async () => {
-    await using cluster = await startCluster({ nodes: 3 });
+    await using cluster = await startDevCluster({ nodes: 3 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', assignment: [[1], [2], [3]] });
     const producer = client.producer();
@@ -78,7 +78,7 @@ describe('GroupAdmin.describe', () => {
   it('reports lag for a partition without a committed offset in an empty group', {
     tags: 'slow',
   }, async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 2 });
     await client.groups.reset('billing', { topic: 'orders', partition: 0, to: 'earliest' });

@@ -7,7 +7,7 @@ import {
   type TopicInfo,
   type TopicSpec,
 } from '../../../client/index.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { rejection } from '../support/rejection.ts';
 
@@ -84,7 +84,7 @@ describe('topic settings', () => {
   });
 
   it('come back parsed after they are set, reset and copied to another topic', async () => {
-    await using nodes = await startCluster({ nodes: 1 });
+    await using nodes = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: nodes.brokers });
     const { admin } = client;
     await admin.createTopic({

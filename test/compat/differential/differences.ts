@@ -381,7 +381,7 @@ const records: Difference[] = [
 const groups: Difference[] = [
   {
     kafka: 'An empty classic group waits 3 s for more members, by default.',
-    highwater: 'It waits about 500 ms.',
+    highwater: 'It waits about 500 ms, or `group-initial-delay-ms`.',
     reason: 'Consumers start sooner.',
   },
   {

@@ -5,8 +5,8 @@
 import { cpSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createNodeConfig } from '../../../broker/config/node-settings.ts';
+import { createNodeRuntime } from '../../../broker/main/disk-runtime.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
-import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { type Client, connect } from '../../../client/index.ts';
 import { startConsole } from '../../../tools/console/server/start-console.ts';
 import { until } from '../../../tools/testing/cluster-view.ts';

@@ -2,7 +2,7 @@
 
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../client/index.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { runHighwater } from '../../support/backup-commands.ts';
 import { capturedLevels, loadCapture, unpackFiles } from './archive.ts';
@@ -19,7 +19,7 @@ it.each(capturedLevels)(
       '2 partitions and found 0 problems',
     );
 
-    await using cluster = await startCluster({ nodes: 1, settings: { 'remote-storage': url } });
+    await using cluster = await startDevCluster({ nodes: 1, settings: { 'remote-storage': url } });
     const { output } = await runHighwater(`cluster restore --from ${url} --take-over --force`, {
       HIGHWATER_BROKERS: cluster.brokers.join(),
     });

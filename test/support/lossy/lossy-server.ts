@@ -2,7 +2,8 @@
 
 import type { NodeConfig } from '../../../broker/config/node-settings.ts';
 import { loadConfig } from '../../../broker/main/config.ts';
-import { createNodeRuntime, type NodeRuntime } from '../../../broker/main/node-runtime.ts';
+import { createNodeRuntime } from '../../../broker/main/disk-runtime.ts';
+import { type NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { serve, serverCommand } from '../../../tools/cli/commands/server.ts';
 import type { Command } from '../../../tools/lib/command-line/command.ts';
 import { runCommandLine } from '../../../tools/lib/command-line/command-line.ts';

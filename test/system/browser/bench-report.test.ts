@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { formatFigure } from '../../../tools/lib/report/figures.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { briefly, runBench } from '../../support/run-bench.ts';
 import {
@@ -24,7 +24,7 @@ describe.skipIf(browserPath === undefined)('the report of highwater bench', () =
     const { root, dispose } = await scratch();
     onTestFinished(dispose);
     const report = join(root, 'report.html');
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const { rows, conclusion } = await runBench(
       `--brokers ${cluster.brokers.join()} ${briefly} --report ${report}`,
     );

@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { startSingleNode } from '../../broker/main/single-node.ts';
 import { password, startLoginNode } from '../../broker/security/login/login-node.ts';
 import { act, browserPath, expectText, launch, openPage } from './open-browser.ts';
@@ -76,7 +76,7 @@ describe.skipIf(browserPath === undefined)('web console sign-in', () => {
 
 describe.skipIf(browserPath === undefined)('web console access page', () => {
   it('adds and removes ACLs, users and quotas', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using browser = await launch();
     const { page } = await openPage(browser, `http://${cluster.httpAddresses[0]}/#/access`, {
       width: 1440,
@@ -96,7 +96,7 @@ describe.skipIf(browserPath === undefined)('web console access page', () => {
 
 describe.skipIf(browserPath === undefined)('read-only web console', () => {
   it('disables its buttons and rejects changes', async () => {
-    await using cluster = await startCluster({
+    await using cluster = await startDevCluster({
       nodes: 1,
       settings: { 'console-read-only': 'true' },
     });
@@ -115,7 +115,7 @@ describe.skipIf(browserPath === undefined)('read-only web console', () => {
 
 describe.skipIf(browserPath === undefined)('web console Host check', () => {
   it('shows the reason for a rejected feed request instead of "unreachable"', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const browser = await launch();
     const port = cluster.httpAddresses[0]?.split(':').at(-1) ?? '';
     // Resolves to loopback, but is not an allowed Host header.
@@ -132,7 +132,7 @@ describe.skipIf(browserPath === undefined)('web console Host check', () => {
 
 describe.skipIf(browserPath === undefined)('web console routing', () => {
   it('shows "not found" for a malformed URL escape and stays connected', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using browser = await launch();
     const url = `${cluster.httpAddresses[0] ?? ''}/#/partition/orders%/0`;
     const { page } = await openPage(browser, url, { width: 1440, height: 1000 });

@@ -4,19 +4,20 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { type Client, connect } from '../../../client/index.ts';
 import { InProcessControl } from '../../../tools/dev/cluster-control.ts';
 import { type ConsoleProxy, startConsoleProxy } from '../../../tools/dev/console-proxy.ts';
-import { type Cluster, startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
+import type { InProcessCluster } from '../../../tools/testing/in-process-cluster.ts';
 import { nextRecord } from '../../client/support/records.ts';
 import { killLeader, recover, startTraffic } from './demo-buttons.ts';
 import { act, browserPath, expectText, launch, openPage, press } from './open-browser.ts';
 
 describe.skipIf(browserPath === undefined)('web console actions', () => {
-  let cluster: Cluster;
+  let cluster: InProcessCluster;
   let proxy: ConsoleProxy;
   let client: Client;
   let browser: Browser;
 
   beforeAll(async () => {
-    [cluster, browser] = await Promise.all([startCluster({ nodes: 3 }), launch()]);
+    [cluster, browser] = await Promise.all([startDevCluster({ nodes: 3 }), launch()]);
     proxy = await startConsoleProxy(new InProcessControl(cluster), 0, { brokers: cluster.brokers });
     client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 3 });

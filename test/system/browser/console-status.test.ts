@@ -6,7 +6,7 @@ import { emptyHistory } from '../../../proto/metadata/history.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { revision } from '../../../proto/model/offset.ts';
 import type { StateMessage } from '../../../tools/console/messages.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { browserPath, expectText, launch, openPage } from './open-browser.ts';
 
@@ -20,7 +20,7 @@ describe.skipIf(browserPath === undefined)('web console after a node failure', (
   afterAll(() => browser.close());
 
   it('accepts a click on "Stay here" during the countdown to switch to another node', async () => {
-    await using cluster = await startCluster({ nodes: 3 });
+    await using cluster = await startDevCluster({ nodes: 3 });
     const { page } = await openPage(browser, `http://${cluster.httpAddresses[0]}`, desktop);
     await page.locator('[data-node="2"] .pill', { hasText: 'active' }).waitFor();
     await cluster.kill(1);
@@ -34,7 +34,7 @@ describe.skipIf(browserPath === undefined)('web console after a node failure', (
   });
 
   it('does not claim that writes are accepted while partitions are leaderless', async () => {
-    await using cluster = await startCluster({ nodes: 3 });
+    await using cluster = await startDevCluster({ nodes: 3 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 3, replicationFactor: 1 });
     const { page } = await openPage(browser, `http://${cluster.httpAddresses[0]}`, desktop);
@@ -55,7 +55,7 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
   afterAll(() => browser.close());
 
   it('shows a warning while its node is isolated from the controllers', async () => {
-    await using cluster = await startCluster({ nodes: 3 });
+    await using cluster = await startDevCluster({ nodes: 3 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1 });
     const url = `http://${cluster.httpAddresses[0]}/#/partition/orders/0`;
@@ -73,7 +73,7 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
     const { root, dispose } = await scratch();
     onTestFinished(dispose);
     const settings = { 'remote-storage': `file://${root}` };
-    await using cluster = await startCluster({ nodes: 1, settings });
+    await using cluster = await startDevCluster({ nodes: 1, settings });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.backups.create();
     const { page } = await openPage(browser, `http://${cluster.httpAddresses[0]}`, desktop);
@@ -82,7 +82,7 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
   });
 
   it('claims no health once the quorum is lost', async () => {
-    await using cluster = await startCluster({ nodes: 3 });
+    await using cluster = await startDevCluster({ nodes: 3 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 3 });
     const { page } = await openPage(browser, `http://${cluster.httpAddresses[0]}`, desktop);
@@ -94,7 +94,7 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
   });
 
   it('hides the details of a deleted partition', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1 });
     const url = `http://${cluster.httpAddresses[0]}/#/partition/orders/0`;
@@ -107,7 +107,7 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
   });
 
   it('reconnects when its live updates fall behind', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const { page } = await openPage(browser, `http://${cluster.httpAddresses[0]}`, desktop);
     // Node stats arrive with the first delta, which also sets the baseline delay.
     await page.locator('[data-node="1"] .pill', { hasText: 'active' }).waitFor();
@@ -159,7 +159,7 @@ async function openWithFeed(
 
 describe.skipIf(browserPath === undefined)('web console during node start-up', () => {
   it('shows a node that is not ready as "not ready"', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const page = await openWithFeed(cluster, state);
     const pills = page.locator('.card .pill');
     await pills.first().waitFor();
@@ -167,7 +167,7 @@ describe.skipIf(browserPath === undefined)('web console during node start-up', (
   });
 
   it('shows a coordinator that cannot load', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const nodes = state.nodes.map((node) => ({
       ...node,
       stats: node.stats && {
@@ -183,7 +183,7 @@ describe.skipIf(browserPath === undefined)('web console during node start-up', (
   });
 
   it('shows a limit of the cluster once, however many nodes report it', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const limits = { problems: ['The cluster has reached'], warnings: ['Warning: A principal'] };
     const nodes = state.nodes.map((node) => ({
       ...node,
@@ -195,7 +195,7 @@ describe.skipIf(browserPath === undefined)('web console during node start-up', (
   });
 
   it('shows a halted replica, quarantined logs and damaged records, with a link to the guide', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const nodes = state.nodes.map((node) => ({
       ...node,
       stats: node.stats && {
@@ -219,7 +219,7 @@ describe.skipIf(browserPath === undefined)('web console during node start-up', (
   });
 
   it('shows a fork of the metadata, with a link to the guide', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const fork = describeFork({
       sides: [[1, 3], [2]].map((nodes, at) => ({
         nodes: nodes.map(nodeId),
@@ -234,7 +234,7 @@ describe.skipIf(browserPath === undefined)('web console during node start-up', (
   });
 
   it('shows partition health as unknown when the node has no metadata', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const withoutMetadata = { ...state, revision: 0, isStale: true, controller: null, nodes: [] };
     const page = await openWithFeed(cluster, withoutMetadata);
     await page.getByText('no contact, may be stale').waitFor();

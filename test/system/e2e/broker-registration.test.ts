@@ -2,12 +2,13 @@ import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { createNodeRuntime } from '../../../broker/main/disk-runtime.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import { connect } from '../../../client/index.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
 import { healthCheck } from '../../../proto/rpc/grpc/health.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { createFaultyRuntime } from '../../../tools/testing/faults/faulty-runtime.ts';
 import { singleNodeConfig, startSingleNode } from '../../broker/main/single-node.ts';
 
@@ -29,7 +30,9 @@ async function originalAndCopy(sessionMs: number) {
   const start = async (name: string) => {
     const own = { 'node-id': '2', roles: 'broker', quorum: `1@${controller.addresses.peer}` };
     const settings = singleNodeConfig(join(folder, name), { ...own, ...timing });
-    const { runtime, faults } = createFaultyRuntime(settings);
+    const { runtime, faults } = createFaultyRuntime(settings, (clock) =>
+      createNodeRuntime(settings, {}, clock),
+    );
     const node = await startNode(settings, runtime, new AbortController().signal);
     running.add(node);
     return { node, faults };
@@ -69,7 +72,7 @@ describe('two processes with the same broker ID', { tags: 'slow' }, () => {
 
 describe('broker removal', { tags: 'slow' }, () => {
   it('makes the removed broker report not ready over HTTP and gRPC', async () => {
-    await using cluster = await startCluster({ nodes: 2 });
+    await using cluster = await startDevCluster({ nodes: 2 });
     await using hw = await connect({ brokers: [...cluster.brokers] });
     const readiness = async () => (await fetch(`http://${cluster.httpAddresses[1]}/readyz`)).text();
     const probe = new GrpcConnector({ clock: nodeClock }).connect(

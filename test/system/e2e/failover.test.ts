@@ -1,8 +1,8 @@
 /** Smoke tests of failover. `test/system/integration` has the thorough ones. */
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../../client/index.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
 import { waitForLeader } from '../../../tools/testing/cluster-view.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { SteadyWriter } from '../../../tools/testing/steady-writer.ts';
 import { valuesOf } from '../../client/support/records.ts';
 import { expectReplicated } from '../../support/expect-replicated.ts';
@@ -31,7 +31,7 @@ describe('failover', () => {
   );
 
   it('keeps acknowledged records when the leader of an in-process cluster is killed', async () => {
-    await using cluster = await startCluster({ nodes: 3 });
+    await using cluster = await startDevCluster({ nodes: 3 });
     await using hw = await connect({ brokers: [...cluster.brokers] });
     await hw.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 3 });
     await using producer = hw.producer({ acks: 'all' });
@@ -58,7 +58,7 @@ describe('failover', () => {
   it('replicates to an empty follower when the log start offset of the leader is inside a batch', {
     tags: 'slow',
   }, async () => {
-    const cluster = await startCluster({ nodes: 3 });
+    const cluster = await startDevCluster({ nodes: 3 });
     const hw = await connect({ brokers: cluster.brokers });
     try {
       const topic = 'inside';

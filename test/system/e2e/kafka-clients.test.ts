@@ -5,16 +5,17 @@ import { type Client, connect } from '../../../client/index.ts';
 import { produceApi } from '../../../proto/kafka/messages/records.ts';
 import { unsequenced } from '../../../proto/records/batch-builder.ts';
 import { gzipCodec } from '../../../proto/records/compression/gzip.ts';
-import { type Cluster, startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
+import type { InProcessCluster } from '../../../tools/testing/in-process-cluster.ts';
 import { produceRequest } from '../../broker/listeners/kafka/records-fixture.ts';
 import { batchOfSize } from '../../proto/records/records.ts';
 import { KafkaTestClient } from '../../support/kafka-client.ts';
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 let client: Client;
 
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startDevCluster();
   client = await connect({ brokers: cluster.brokers });
 });
 
@@ -136,7 +137,7 @@ describe('kafkajs', () => {
 
 describe('a new test cluster', () => {
   it('serves its first kafkajs consumer and closes without making it log an error', async () => {
-    await using fresh = await startCluster({ nodes: 1 });
+    await using fresh = await startDevCluster({ nodes: 1 });
     const errors: string[] = [];
     const consumer = new kafkajs.Kafka({
       brokers: [...fresh.brokers],

@@ -5,12 +5,12 @@ import { partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { liveHeapBytes } from '../../support/live-heap.ts';
 
 describe('offset commits by non-members', () => {
   it('rejects a commit for a partition that does not exist, or with a generation', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
     await client.groups.reset('billing', { topic: 'orders', to: 'earliest' });
@@ -38,7 +38,7 @@ describe('offset commits by non-members', () => {
   });
 
   it('rejects a commit without a position', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
     await client.groups.reset('billing', { topic: 'orders', to: 'earliest' });
@@ -66,7 +66,7 @@ describe('offset commits by non-members', () => {
   it('hides the offsets of a deleted topic, even after it is recreated', {
     tags: 'slow',
   }, async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     const create = (name: string) =>
       client.admin.createTopic({ name, partitions: 1, replicationFactor: 1 });
@@ -85,7 +85,7 @@ describe('offset commits by non-members', () => {
   it('do not keep oversized commit metadata in memory after truncating it', {
     tags: 'slow',
   }, async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
     await client.groups.reset('billing', { topic: 'orders', to: 'earliest' });

@@ -1,12 +1,13 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, type ReadRecord } from '../../../client/index.ts';
-import { type Cluster, startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
+import type { InProcessCluster } from '../../../tools/testing/in-process-cluster.ts';
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 let hw: Client;
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3 });
+  cluster = await startDevCluster({ nodes: 3 });
   hw = await connect({ brokers: cluster.brokers });
 });
 

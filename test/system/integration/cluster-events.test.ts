@@ -1,11 +1,11 @@
 /** The cluster event stream across broker and controller failures. */
 import { describe, expect, it } from 'vitest';
 import { type ClusterEvent, connect } from '../../../client/index.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 
 describe('cluster event journal', () => {
   it('keeps streaming in order and without duplicates as each node is isolated', async () => {
-    await using cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '600' } });
+    await using cluster = await startDevCluster({ nodes: 3, settings: { 'session-ms': '600' } });
     await using hw = await connect({ brokers: cluster.brokers });
     const stop = new AbortController();
     const events: ClusterEvent[] = [];
@@ -34,7 +34,7 @@ describe('cluster event journal', () => {
   });
 
   it('survives a controller failover and records the reason for the election', async () => {
-    await using cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '600' } });
+    await using cluster = await startDevCluster({ nodes: 3, settings: { 'session-ms': '600' } });
     await using hw = await connect({ brokers: cluster.brokers });
     await hw.admin.createTopic({ name: 'before', partitions: 1, replicationFactor: 3 });
     // A killed controller may lose its most recent events, so add some expendable ones.

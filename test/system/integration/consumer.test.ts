@@ -7,14 +7,15 @@ import {
   connect,
   type ReadRecord,
 } from '../../../client/index.ts';
-import { type Cluster, startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
+import type { InProcessCluster } from '../../../tools/testing/in-process-cluster.ts';
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 let hw: Client;
 
 beforeAll(async () => {
   // Short retention for the expiry test. The other tests finish sooner or keep their members.
-  cluster = await startCluster({ nodes: 3, settings: { 'offsets-retention-ms': '4000' } });
+  cluster = await startDevCluster({ nodes: 3, settings: { 'offsets-retention-ms': '4000' } });
   hw = await connect({ brokers: cluster.brokers });
 });
 

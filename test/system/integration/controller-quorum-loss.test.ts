@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 
 it('a broker stays ready but reports lost controller contact when the quorum is down', async () => {
-  await using cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '1000' } });
+  await using cluster = await startDevCluster({ nodes: 3, settings: { 'session-ms': '1000' } });
   const get = async (path: string) =>
     (await fetch(`http://${cluster.httpAddresses[0]}${path}`)).text();
   const isInTouch = async () =>

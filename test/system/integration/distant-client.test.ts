@@ -1,7 +1,7 @@
 /** A client with default settings, 200 ms from a real broker. */
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../client/index.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { freePorts } from '../../../tools/testing/free-ports.ts';
 import { longLink } from '../../support/rpc/long-link.ts';
 
@@ -10,7 +10,7 @@ const MiB = 1024 * 1024;
 it('a distant client writes and reads several MiB of one partition per round trip', async () => {
   const [port = 0] = await freePorts(1);
   const address = `127.0.0.1:${port}`;
-  const cluster = await startCluster({ nodes: 1, settings: { 'advertised-listen': address } });
+  const cluster = await startDevCluster({ nodes: 1, settings: { 'advertised-listen': address } });
   onTestFinished(() => cluster.close());
   const { peakBytes } = await longLink(Number(cluster.brokers[0]?.split(':')[1]), port);
   await using hw = await connect({ brokers: [address] });

@@ -1,8 +1,9 @@
 /** Runs the programs in docs/examples and checks their output. */
-import { execFile, execSync } from 'node:child_process';
+import { execSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
+import { runIn } from '../../support/projects.ts';
 
 const folder = fileURLToPath(new URL('../../../docs/examples/', import.meta.url));
 
@@ -118,22 +119,8 @@ it('the vitest example passes', async () => {
   expect(code).toBe(0);
 });
 
-function run(args: readonly string[]): Promise<{ code: number; out: string; err: string }> {
-  // Drop the VITEST variables, or a nested vitest would act as a worker of this one.
-  const names = Object.keys(process.env).filter((name) => !name.startsWith('VITEST'));
-  const env = {
-    ...Object.fromEntries(names.map((name) => [name, process.env[name]])),
-    NO_COLOR: '1',
-    NODE_OPTIONS: '',
-  };
-  return new Promise((resolve) => {
-    const child = execFile(
-      process.execPath,
-      [...args],
-      { cwd: folder, env, timeout: 60_000 },
-      (_error, out, err) => resolve({ code: child.exitCode ?? -1, out, err }),
-    );
-  });
+function run(args: readonly string[]) {
+  return runIn(folder, process.execPath, args);
 }
 
 it('the transactions guide shows only code that its example runs', () => {

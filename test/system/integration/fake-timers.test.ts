@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { type Client, connect } from '../../../client/index.ts';
-import { type Cluster, startCluster } from '../../../tools/testing/cluster.ts';
+import { type Cluster, startCluster } from '../../../tools/testing/index.ts';
 
 let cluster: Cluster;
 let hw: Client;

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { connect } from '../../../client/index.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 
 test('groups.list() returns every group during a coordinator failover', async () => {
-  await using cluster = await startCluster({ nodes: 3 });
+  await using cluster = await startDevCluster({ nodes: 3 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 3 });
   const names = Array.from({ length: 40 }, (_, at) => `group-${at + 10}`);

@@ -7,8 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { type Client, connect } from '../../../client/index.ts';
-import { type Cluster, startCluster } from '../../../tools/testing/cluster.ts';
 import { until, waitForLeader } from '../../../tools/testing/cluster-view.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
+import type { InProcessCluster } from '../../../tools/testing/in-process-cluster.ts';
 
 const settings = {
   'session-ms': '10000',
@@ -19,7 +20,7 @@ const place = { topic: 'orders', partition: 0 };
 
 interface Fixture {
   readonly client: Client;
-  readonly cluster: Cluster;
+  readonly cluster: InProcessCluster;
   readonly directory: string;
 }
 
@@ -29,7 +30,7 @@ async function inCluster(
 ): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'highwater-'));
   try {
-    await using cluster = await startCluster({ nodes: 3, settings, data: directory });
+    await using cluster = await startDevCluster({ nodes: 3, settings, data: directory });
     await using client = await connect({ brokers: [...cluster.brokers] });
     const all = { 'segment.bytes': '8192', 'replica.lag.time.max.ms': '500', ...config } as const;
     await client.admin.createTopic({

@@ -2,7 +2,7 @@
  * Packs the package, installs it into an empty project and uses it from there. Installing needs the
  * package registry.
  */
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import {
   cpSync,
   existsSync,
@@ -10,7 +10,6 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
-  statSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,6 +17,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { treeBytes } from '../../../bench/harness/tree-bytes.ts';
+import { installInto, runIn } from '../../support/projects.ts';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'highwater-package-'));
@@ -184,11 +185,7 @@ describe('the client package', () => {
     expect(readFileSync(join(service, 'package-lock.json'), 'utf8')).not.toMatch(
       /hasInstallScript|node_modules\/(lmdb|pino)/,
     );
-    const installed = join(service, 'node_modules');
-    const files = readdirSync(installed, { recursive: true, encoding: 'utf8' });
-    expect(files.reduce((sum, path) => sum + statSync(join(installed, path)).size, 0)).toBeLessThan(
-      20e6,
-    );
+    expect(treeBytes(join(service, 'node_modules'))).toBeLessThan(20e6);
   });
 
   it('has types for ES modules and CommonJS', async () => {
@@ -296,7 +293,7 @@ describe('the installed package', () => {
     async (moduleResolution) => {
       cpSync(join(root, 'docs/examples'), join(folder, 'examples'), {
         recursive: true,
-        filter: (path) => !/tsconfig\.json$|vitest|integrations$/.test(path),
+        filter: (path) => !/tsconfig\.json$|vitest|integrations$|testing$/.test(path),
       });
       const compilerOptions = {
         target: 'esnext',
@@ -361,10 +358,7 @@ async function pack(command: readonly string[], destination: string): Promise<st
 
 /** Creates a project whose programs import the client from `name`. */
 async function install(project: string, name: string, archives: readonly string[]): Promise<void> {
-  writeFileSync(join(project, 'package.json'), '{ "name": "shop", "private": true }\n');
-  const quietly = ['--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'];
-  const installed = await run('npm', ['install', ...quietly, ...archives], project);
-  expect(installed.code, installed.err).toBe(0);
+  await installInto(project, archives);
   for (const [file, text] of Object.entries(programs))
     writeFileSync(join(project, file), importing(name, text));
 }
@@ -393,17 +387,6 @@ function npx(args: readonly string[], input = ''): ReturnType<typeof run> {
   return run('npx', ['--no', 'highwater', ...args], folder, input);
 }
 
-function run(
-  program: string,
-  args: readonly string[],
-  cwd = folder,
-  input = '',
-): Promise<{ readonly code: number; readonly out: string; readonly err: string }> {
-  return new Promise((resolve) => {
-    const options = { cwd, env: { ...process.env, NODE_OPTIONS: '' }, timeout: 200_000 };
-    const child = execFile(program, [...args], options, (_error, out, err) =>
-      resolve({ code: child.exitCode ?? -1, out, err }),
-    );
-    child.stdin?.end(input);
-  });
+function run(program: string, args: readonly string[], cwd = folder, input = '') {
+  return runIn(cwd, program, args, input);
 }

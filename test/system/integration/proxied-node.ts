@@ -2,7 +2,7 @@
 import type { Http2Server } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { onTestFinished } from 'vitest';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { grpcProxy } from '../../formats/golden/grpc-proxy.ts';
 
 export async function proxiedNode(): Promise<{ address: string; proxy: Http2Server }> {
@@ -11,7 +11,7 @@ export async function proxiedNode(): Promise<{ address: string; proxy: Http2Serv
   const proxy = await grpcProxy(0, () => nodePort, []);
   onTestFinished(() => void proxy.close());
   const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-  const cluster = await startCluster({ nodes: 1, settings: { 'advertised-listen': address } });
+  const cluster = await startDevCluster({ nodes: 1, settings: { 'advertised-listen': address } });
   onTestFinished(() => cluster.close());
   nodePort = Number(cluster.brokers[0]?.split(':')[1]);
   return { address, proxy };

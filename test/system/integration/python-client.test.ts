@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, it } from 'vitest';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 
 const schema = fileURLToPath(new URL('../../../proto/schema', import.meta.url));
 const program = fileURLToPath(new URL('./python-client.py', import.meta.url));
@@ -44,7 +44,7 @@ it('a Python grpcio client creates a topic, produces plain records and fetches t
   ]);
   expect(compiled.code, compiled.err).toBe(0);
 
-  await using cluster = await startCluster({ nodes: 3 });
+  await using cluster = await startDevCluster({ nodes: 3 });
   const [broker = ''] = cluster.brokers;
   const result = await run([python, program, out, broker]);
   expect(result.err).toBe('');

@@ -4,16 +4,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, type Producer } from '../../../client/index.ts';
-import { type Cluster, startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
+import type { InProcessCluster } from '../../../tools/testing/in-process-cluster.ts';
 
 const topic = 'orders';
 const sent: string[] = [];
-let cluster: Cluster;
+let cluster: InProcessCluster;
 let hw: Client;
 let producer: Producer;
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '600' } });
+  cluster = await startDevCluster({ nodes: 3, settings: { 'session-ms': '600' } });
   hw = await connect({ brokers: cluster.brokers });
   await hw.admin.createTopic({ name: topic, partitions: 1, replicationFactor: 3 });
   producer = hw.producer({ acks: 'all' });
@@ -112,7 +113,7 @@ describe('test cluster fault injection', () => {
     const folder = await mkdtemp(join(tmpdir(), 'highwater-tokens-'));
     const tokens = join(folder, 'tokens');
     await writeFile(tokens, 's3cret anna admin\n');
-    await using guarded = await startCluster({
+    await using guarded = await startDevCluster({
       nodes: 1,
       network: 'local',
       settings: { 'tokens-file': tokens },

@@ -4,7 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import { connect } from '../../../client/index.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 
 const rounds = 7;
 
@@ -13,7 +13,7 @@ it('a new three-node test cluster stores its first record on all replicas', asyn
   for (let round = 0; round < rounds; round++) {
     const began = performance.now();
     const note = (step: string): unknown => steps[step]?.push(performance.now() - began);
-    await using cluster = await startCluster({ nodes: 3 });
+    await using cluster = await startDevCluster({ nodes: 3 });
     note('ready');
     await using hw = await connect({ brokers: cluster.brokers });
     note('connected');

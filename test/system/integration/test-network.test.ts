@@ -2,16 +2,18 @@
  * Real nodes on a test network. A busy machine adds time but never takes any away, so these tests
  * check only that delays are paid. test/system/soak/network compares them with real packets.
  */
+
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { createNodeRuntime } from '../../../broker/main/disk-runtime.ts';
 import { type Acks, type Client, connect } from '../../../client/index.ts';
 import { apiVersionsApi } from '../../../proto/kafka/messages/connection.ts';
 import type { WireHandlers } from '../../../proto/link/wire.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
 import { readReplica, waitForLeader } from '../../../tools/testing/cluster-view.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { createFaultyRuntime } from '../../../tools/testing/faults/faulty-runtime.ts';
 import { Network } from '../../../tools/testing/network.ts';
 import { ProcessCluster } from '../../../tools/testing/process-cluster.ts';
@@ -53,7 +55,7 @@ async function createTopic(client: Client) {
 
 describe('an in-process cluster on a network', () => {
   it('pays the round trips of its preset, and those of links that change while it runs', async () => {
-    await using cluster = await startCluster({ network: 'regions' });
+    await using cluster = await startDevCluster({ network: 'regions' });
     await using client = await connect({ brokers: cluster.brokers });
     const send = await createTopic(client);
     const { brokers } = await client.admin.describeCluster();
@@ -66,7 +68,7 @@ describe('an in-process cluster on a network', () => {
   });
 
   it("drops a client's held response in a reset, and serves it again after a restart", async () => {
-    await using cluster = await startCluster({ network: 'zones' });
+    await using cluster = await startDevCluster({ network: 'zones' });
     await using client = await connect({ brokers: cluster.brokers });
     const send = await createTopic(client);
     cluster.network.cut(1, 'client');
@@ -83,7 +85,7 @@ describe('an in-process cluster on a network', () => {
   });
 
   it('passes more than its window in both directions', async () => {
-    await using cluster = await startCluster({ nodes: 1, network: 'local' });
+    await using cluster = await startDevCluster({ nodes: 1, network: 'local' });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: place.topic, config: { flush: 'os' } });
     const values = Array.from({ length: 80 }, (_, index) => Buffer.alloc(500_000, index));
@@ -99,7 +101,7 @@ describe.each([
   ['with TLS', tlsSettings, clientTls, 2],
 ])('setting up a connection %s', (_, settings, tls, handshakes) => {
   it('costs a client of either protocol its round trips', async () => {
-    await using cluster = await startCluster({ nodes: 1, network: 'remote-client', settings });
+    await using cluster = await startDevCluster({ nodes: 1, network: 'remote-client', settings });
     const { brokers } = cluster;
     await expectRoundTrips(handshakes + 1, 80, async () => {
       const client = await connect({ brokers, ...(tls && { tls }) });
@@ -116,7 +118,11 @@ describe.each([
     const { root, dispose } = await scratch();
     onTestFinished(dispose);
     const config = singleNodeConfig(root, settings);
-    const { runtime, faults } = createFaultyRuntime(config, new Network('regions', 3));
+    const { runtime, faults } = createFaultyRuntime(
+      config,
+      (clock) => createNodeRuntime(config, {}, clock),
+      new Network('regions', 3),
+    );
     onTestFinished(() => faults.afterKill());
     const listener = await runtime.network.listen('127.0.0.1', 0, () => ignoring);
     const address = { nodeId: nodeId(3), host: '127.0.0.1', port: listener.port };

@@ -1,11 +1,11 @@
 /** A real client on a link that needs 18 seconds for one batch. */
 import { expect, it } from 'vitest';
 import { connect } from '../../../client/index.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { nextRecord } from '../../client/support/records.ts';
 
 it('a client keeps its connections while probes and keepalives wait behind records', async () => {
-  await using cluster = await startCluster({ nodes: 1, network: 'local' });
+  await using cluster = await startDevCluster({ nodes: 1, network: 'local' });
   await using hw = await connect({ brokers: cluster.brokers });
   await hw.admin.createTopic({ name: 'orders', partitions: 1 });
   const record = { topic: 'orders', value: Buffer.alloc(900_000) };

@@ -3,14 +3,15 @@ import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../client/index.ts';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
-import { type Cluster, startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
+import type { InProcessCluster } from '../../../tools/testing/in-process-cluster.ts';
 
 const record = { topic: 'ledger', value: '10' };
-let cluster: Cluster;
+let cluster: InProcessCluster;
 let client: Client;
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 1 });
+  cluster = await startDevCluster({ nodes: 1 });
   client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: record.topic, partitions: 1 });
   await client.producer({ transactionalId: 'done' }).transaction((tx) => tx.send(record));

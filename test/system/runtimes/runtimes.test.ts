@@ -1,7 +1,7 @@
 /** Installs the packed packages into an empty project, and uses them on Bun and Deno as the guide says. */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, it, type TestContext } from 'vitest';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
+import { installInto, packInto } from '../../support/projects.ts';
 import { readProjectFile } from '../../support/repository.ts';
 import { runtimeProgram, runtimeVersions } from '../../support/runtimes.ts';
 
@@ -62,7 +63,7 @@ describe.each([
 
   it('runs a service against brokers on Node, and exits', async (context) => {
     const program = await setUp(context);
-    await using cluster = await startCluster({ settings });
+    await using cluster = await startDevCluster({ settings });
     const args = [...words(serviceArgs), 'service.mjs', certificates, ...cluster.brokers];
     expect(await run(program, args)).toEqual({ stdout: serviceOutput, stderr: '' });
   });
@@ -71,6 +72,12 @@ describe.each([
     const program = await setUp(context);
     const args = ['run', ...words(testArgs).slice(1), 'service.mjs', certificates];
     expect(await run(program, args)).toEqual({ stdout: serviceOutput, stderr: '' });
+  });
+
+  it('runs the first example of highwater-testing, and exits', async (context) => {
+    const program = await setUp(context);
+    const { stdout } = await run(program, ['run', ...words(testArgs).slice(1), 'first.mjs']);
+    expect(stdout).toBe('ann book\n');
   });
 
   it('survives a GOAWAY on an idle connection', async (context) => {
@@ -110,19 +117,16 @@ describe.each([
   });
 });
 
-/** The global setup has compiled both packages. */
+/** The global setup has compiled the packages. */
 async function install(): Promise<void> {
   writeFileSync(join(project, 'package.json'), '{ "private": true, "type": "module" }\n');
-  const quietly = [
-    '--ignore-scripts',
-    '--prefer-offline',
-    '--no-audit',
-    '--no-fund',
-    '--loglevel=error',
-  ];
-  await run('npm', ['pack', ...quietly, packagePath('.'), packagePath('dist/highwater-client')]);
-  const archives = readdirSync(project).filter((file) => file.endsWith('.tgz'));
-  await run('npm', ['install', ...quietly, ...archives.map((file) => `./${file}`)]);
+  const archives = await packInto(project, [
+    '.',
+    'dist/highwater-client',
+    'dist/highwater-testing',
+  ]);
+  await installInto(project, [...archives, 'kafkajs@2.2.4']);
+  cpSync(packagePath('docs/examples/testing/first.mjs'), join(project, 'first.mjs'));
   cpSync(packagePath('test/system/runtimes/service.mjs'), join(project, 'service.mjs'));
 }
 

@@ -3,7 +3,7 @@ import { exec, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 
 const page = readFileSync(
   new URL('../../../docs/client/other-languages.md', import.meta.url),
@@ -18,7 +18,7 @@ async function grpcurl(broker: string, method: string): Promise<string> {
 
 test('grpcurl writes, reads and decodes errors through each of three brokers', async ({ skip }) => {
   skip(spawnSync('grpcurl', ['-version']).error !== undefined, 'grpcurl is not on the PATH');
-  await using cluster = await startCluster({ nodes: 3 });
+  await using cluster = await startDevCluster({ nodes: 3 });
   await grpcurl(cluster.brokers[0] ?? '', 'CreateTopic');
   for (const [index, broker] of cluster.brokers.entries()) {
     await expect

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../client/connect.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { freePorts } from '../../../tools/testing/free-ports.ts';
 import { readProjectFile } from '../../support/repository.ts';
 
@@ -56,7 +56,7 @@ it('Prometheus accepts the metrics, fills every panel and alerts on a stalled gr
 }, async ({ skip }) => {
   if (!isInstalled)
     skip('prometheus and promtool are not on the PATH; run "apt-get install prometheus"');
-  await using cluster = await startCluster({ nodes: 3 });
+  await using cluster = await startDevCluster({ nodes: 3 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders' });
   await client.producer().send({ topic: 'orders', value: 'pen', timestamp: Date.now() - 600_000 });

@@ -1,7 +1,7 @@
 /** The features that the chaos workloads leave out, each used by both versions. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect } from '../../../client/index.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { operator } from '../../faults/chaos/logins.ts';
 import {
   createWorkloadTopic,
@@ -60,7 +60,7 @@ export async function startMirrorWorkload({
   otherBuild = thisBuild,
 }: WorkloadContext): Promise<RunningWorkload> {
   const topic = 'mirrored';
-  const source = await startCluster({ nodes: 1 });
+  const source = await startDevCluster({ nodes: 1 });
   const origin = await connect({ brokers: source.brokers });
   await origin.admin.createTopic({ name: topic, partitions: 1, replicationFactor: 1 });
   const producer = origin.producer();

@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { InProcessControl, ProcessControl } from '../../../tools/dev/cluster-control.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { Network } from '../../../tools/testing/network.ts';
 import { ProcessNode } from '../../../tools/testing/process-node.ts';
 
 describe('InProcessControl', () => {
   it('shows a node as killed if its restart fails', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const control = new InProcessControl(cluster);
     await control.act(1, 'kill');
     const other = createServer();

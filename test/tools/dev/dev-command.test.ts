@@ -10,8 +10,8 @@ import { nodeFileSystem } from '../../../broker/storage/disk/node-file-system.ts
 import { connect } from '../../../client/connect.ts';
 import { createDevCommand } from '../../../tools/dev/dev-command.ts';
 import { runCommand } from '../../../tools/lib/command-line/command-line.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
-import { devLayout } from '../../../tools/testing/layout.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
+import { devLayout } from '../../../tools/testing/saved-layout.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { builtCommand } from '../../support/built-command.ts';
 import { failDisk } from '../testing/failing-disk.ts';
@@ -205,7 +205,7 @@ describe('highwater dev data directory', () => {
   it('stops on Ctrl-C when the cluster cannot become ready', { tags: 'slow' }, async () => {
     const { root, dispose } = await scratch();
     onTestFinished(dispose);
-    await (await startCluster({ data: root })).close();
+    await (await startDevCluster({ data: root })).close();
     for (const lost of ['node-2', 'node-3']) rmSync(join(root, lost), { recursive: true });
     expect(await runInterruptedDev(root)).toBe('0 ');
   });

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 import { commands } from '../../../tools/cli/command-table.ts';
 import { runCommandLine } from '../../../tools/lib/command-line/command-line.ts';
-import { startCluster } from '../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import { freePorts } from '../../../tools/testing/free-ports.ts';
 import {
   type LoginNode,
@@ -83,7 +83,7 @@ it('refuses a wrong password without printing it, and a source that is this clus
 });
 
 it('refuses to copy ACLs to a cluster that would not enforce them', async () => {
-  await using open = await startCluster({ nodes: 1 });
+  await using open = await startDevCluster({ nodes: 1 });
   const line = `mirror run ${from()} --topics shop --acls -b ${open.brokers.join()}`;
   expect(await runHighwater(line, { KAFKA_PASSWORD: sourcePassword })).toEqual({
     code: 1,
@@ -99,7 +99,7 @@ it('signs in to a source with PLAIN over TLS, if it can verify the certificate',
     'super-user': 'mirror',
     'super-user-password': sourcePassword,
   };
-  await using secure = await startCluster({ nodes: 1, settings });
+  await using secure = await startDevCluster({ nodes: 1, settings });
   const line = `check --from ${secure.brokers.join()} --from-user mirror --from-mechanism PLAIN --from-tls`;
   expect((await run(line)).output).toContain('certificate');
   expect((await run(`${line} --from-tls-ca ${pem('authority')}`)).output).toContain(

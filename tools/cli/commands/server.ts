@@ -3,13 +3,10 @@
 import { type NodeConfig, nodeFlags } from '../../../broker/config/node-settings.ts';
 import { ConfigError, loadSettings, parseSettings } from '../../../broker/main/config.ts';
 import { checkDataFormat } from '../../../broker/main/data-format.ts';
+import { createNodeRuntime } from '../../../broker/main/disk-runtime.ts';
 import { enableFastChecksums } from '../../../broker/main/fast-checksums.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
-import {
-  createNodeRuntime,
-  type NodeRuntime,
-  type ProcessRuntime,
-} from '../../../broker/main/node-runtime.ts';
+import { type NodeRuntime, type ProcessRuntime } from '../../../broker/main/node-runtime.ts';
 import { shareMemory } from '../../../broker/main/resource-limits.ts';
 import {
   answerSupervisor,

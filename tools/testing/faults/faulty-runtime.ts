@@ -1,11 +1,7 @@
 /** A `NodeRuntime` that lets an unmodified in-process node be paused and killed, on a test network. */
 
 import type { NodeConfig } from '../../../broker/config/node-settings.ts';
-import {
-  createNodeRuntime,
-  type NodeRuntime,
-  type ProcessRuntime,
-} from '../../../broker/main/node-runtime.ts';
+import { type NodeRuntime, type ProcessRuntime } from '../../../broker/main/node-runtime.ts';
 import type { FileHandle, FileSystem } from '../../../broker/storage/disk/file-system.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
@@ -31,13 +27,14 @@ export interface FaultInjector {
 
 export function createFaultyRuntime(
   config: NodeConfig,
+  createRuntime: (clock: Clock) => ProcessRuntime,
   links = new Network('local', 0, 'if-described'),
 ): {
   readonly runtime: NodeRuntime;
   readonly faults: FaultInjector;
 } {
   const clock = new PausableClock(nodeClock);
-  const base = createNodeRuntime(config, process.env, clock);
+  const base = createRuntime(clock);
   const gate = new InputGate();
   const network = new GatedNetwork(base, gate, links, config.nodeId);
   const files = new KillableFileSystem(base.fileSystem);

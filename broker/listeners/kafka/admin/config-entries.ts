@@ -79,7 +79,10 @@ export function groupConfigEntries(
   return Array.from(defaultGroupEntries, ([setting, defaultEntry]) => {
     const [own, nodeDefault] = [config.get(setting.name), defaults.get(setting.name)];
     if ((own ?? nodeDefault) === undefined) return defaultEntry;
-    return groupEntry(nodeDefault === undefined ? setting : { ...setting, default: nodeDefault }, own);
+    return groupEntry(
+      nodeDefault === undefined ? setting : { ...setting, default: nodeDefault },
+      own,
+    );
   });
 }
 

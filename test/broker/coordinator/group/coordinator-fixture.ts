@@ -1,5 +1,5 @@
 /** A group coordinator on an in-memory log that the test acknowledges by hand. */
-import { defaultGroupTiming } from '../../../../proto/model/settings/group-settings.ts';
+
 import { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import type { MemberConnection } from '../../../../broker/coordinator/group/member-sessions.ts';
 import { PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
@@ -7,6 +7,7 @@ import type { CoordinatorLog } from '../../../../broker/coordinator/runtime/coor
 import type { ErrorCode, HighwaterError } from '../../../../proto/model/errors.ts';
 import { partitionKey } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
+import { defaultGroupTiming } from '../../../../proto/model/settings/group-settings.ts';
 import { nextBatch } from '../../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../../proto/records/open-batch.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
@@ -84,7 +85,7 @@ export async function loadCoordinator(
   const log = new FakeLog(batches);
   const failures: ErrorCode[] = [];
   const coordinator = new GroupCoordinator({
-timing: defaultGroupTiming,
+    timing: defaultGroupTiming,
     pool: createStatePools(imageNow).open('groups', '__groups/0', 8),
     log,
     clock,

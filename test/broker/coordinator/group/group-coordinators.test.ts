@@ -1,4 +1,3 @@
-import { defaultGroupTiming } from '../../../../proto/model/settings/group-settings.ts';
 import { describe, expect, it } from 'vitest';
 import { createGroupCoordinators } from '../../../../broker/coordinator/group/group-coordinators.ts';
 import type { ReplicaManager } from '../../../../broker/replication/replica-manager.ts';
@@ -7,6 +6,7 @@ import { record } from '../../../../proto/metadata/records.ts';
 import { groupsTopic } from '../../../../proto/metadata/topic-name.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
+import { defaultGroupTiming } from '../../../../proto/model/settings/group-settings.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 import { after, clusterOf, state, theTopic } from '../../../proto/metadata/metadata-builders.ts';
@@ -36,7 +36,7 @@ function createCoordinator(table: ReplicaManager | undefined, image = emptyImage
   const watching = new Set<() => void>();
   const calls = { created: 0 };
   const coordinators = createGroupCoordinators({
-timing: defaultGroupTiming,
+    timing: defaultGroupTiming,
     statePools: createStatePools(),
     nodeId: nodeId(1),
     clock: time.clockFor('node'),
@@ -107,7 +107,7 @@ describe('group coordinator', () => {
     };
     let onImage = (): void => {};
     const coordinators = createGroupCoordinators({
-timing: defaultGroupTiming,
+      timing: defaultGroupTiming,
       statePools: createStatePools(),
       ...{ nodeId: nodeId(1), clock: world.clock, logger, offsetsRetentionMs },
       agreedTime: () => world.clock.wall(),

@@ -1,6 +1,5 @@
 /** Runs a group coordinator on a real replica's log. */
 
-import { defaultGroupTiming } from '../../../../proto/model/settings/group-settings.ts';
 import { describe, expect, it } from 'vitest';
 import { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import { PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
@@ -10,6 +9,7 @@ import type { ErrorCode } from '../../../../proto/model/errors.ts';
 import { nodeId, partitionKey } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import { retainedBytes, totalLength } from '../../../../proto/model/primitives/buffer-retention.ts';
+import { defaultGroupTiming } from '../../../../proto/model/settings/group-settings.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { clusterOf } from '../../../proto/metadata/metadata-builders.ts';
 import { createStatePools } from '../../../support/state-pools.ts';
@@ -39,7 +39,7 @@ async function replica(limits: Partial<LogLimits> = {}) {
     while (driver.state.role.kind !== 'leader')
       await world.run(new Promise<void>((moved) => void driver.reader.onceChanged(moved)));
     const coordinator = new GroupCoordinator({
-timing: defaultGroupTiming,
+      timing: defaultGroupTiming,
       pool: createStatePools().open('groups', '__groups/0'),
       log: new PartitionCoordinatorLog(driver, leaderEpoch(epoch), clock),
       clock,
@@ -217,7 +217,7 @@ describe('coordinator lease', () => {
     ])('does not rely on the broker lease to respond to %s', async (_, send) => {
       const { world, manager, driver, leaderEpoch, ...disruptions } = await startManagedLeader();
       const coordinator = new GroupCoordinator({
-timing: defaultGroupTiming,
+        timing: defaultGroupTiming,
         pool: createStatePools().open('groups', '__groups/0'),
         log: new PartitionCoordinatorLog(driver, leaderEpoch, world.clock),
         clock: world.clock,

@@ -7,8 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { createNodeRuntime } from '../../../../broker/main/disk-runtime.ts';
 import { type RunningNode, startNode } from '../../../../broker/main/node.ts';
-import { createNodeRuntime, type ProcessRuntime } from '../../../../broker/main/node-runtime.ts';
+import { type ProcessRuntime } from '../../../../broker/main/node-runtime.ts';
 import { startConsole } from '../../../../tools/console/server/start-console.ts';
 import { singleNodeConfig } from '../../main/single-node.ts';
 

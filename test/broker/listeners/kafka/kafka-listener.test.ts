@@ -4,8 +4,8 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { createNodeRuntime } from '../../../../broker/main/disk-runtime.ts';
 import { startNode } from '../../../../broker/main/node.ts';
-import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import { encodeRequest } from '../../../../proto/kafka/envelope.ts';
 import { createTopicsApi } from '../../../../proto/kafka/messages/admin.ts';
 import { apiVersionsApi } from '../../../../proto/kafka/messages/connection.ts';
@@ -17,7 +17,7 @@ import {
 import { limits } from '../../../../proto/model/limits/limits.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
-import { startCluster } from '../../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
 import { KafkaTestClient } from '../../../support/kafka-client.ts';
 import { singleNodeConfig } from '../../main/single-node.ts';
 
@@ -26,11 +26,11 @@ const pem = (name: string) => readFileSync(pemPath(name));
 const lost = { code: 'CONNECTION_LOST' };
 
 describe('Kafka clients on the client port', () => {
-  let cluster: Awaited<ReturnType<typeof startCluster>>;
+  let cluster: Awaited<ReturnType<typeof startDevCluster>>;
   let address: string;
 
   beforeAll(async () => {
-    cluster = await startCluster({ nodes: 1 });
+    cluster = await startDevCluster({ nodes: 1 });
     address = cluster.brokers.join();
   });
   afterAll(() => cluster.close());

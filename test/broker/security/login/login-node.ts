@@ -2,8 +2,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createNodeRuntime } from '../../../../broker/main/disk-runtime.ts';
 import { startNode } from '../../../../broker/main/node.ts';
-import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import { connect } from '../../../../client/connect.ts';
 import type { CredentialOptions } from '../../../../client/connection/credentials.ts';
 import {

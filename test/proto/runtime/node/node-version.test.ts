@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../../client/index.ts';
-import { startCluster } from '../../../../tools/testing/cluster.ts';
+import { startCluster } from '../../../../tools/testing/index.ts';
 import { readProjectFile } from '../../../support/repository.ts';
 
 const { engines } = JSON.parse(readProjectFile('package.json')) as { engines: { node: string } };

@@ -6,14 +6,15 @@ import { LatencyHistogram } from '../../../../tools/bench/load/latency-histogram
 import { readLoad } from '../../../../tools/bench/load/read-load.ts';
 import { addTallies, tallyMismatch } from '../../../../tools/bench/load/records.ts';
 import { LoadWriter, type WriterSpec } from '../../../../tools/bench/load/write-load.ts';
-import { type Cluster, startCluster } from '../../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
+import type { InProcessCluster } from '../../../../tools/testing/in-process-cluster.ts';
 
-let cluster: Cluster;
+let cluster: InProcessCluster;
 let client: Client;
 let topicCount = 0;
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 1 });
+  cluster = await startDevCluster({ nodes: 1 });
   client = await connect({ brokers: cluster.brokers });
 });
 afterAll(async () => {

@@ -3,13 +3,13 @@ import { Readable } from 'node:stream';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
 import { commands } from '../../../../tools/cli/command-table.ts';
-import { startCluster } from '../../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
 import { runText } from '../../../client/support/run-command.ts';
 
 let brokers: readonly string[];
 
 beforeAll(async () => {
-  const cluster = await startCluster({ nodes: 1 });
+  const cluster = await startDevCluster({ nodes: 1 });
   brokers = cluster.brokers;
   return () => cluster[Symbol.asyncDispose]();
 });

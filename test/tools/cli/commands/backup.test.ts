@@ -13,8 +13,8 @@ import { guardLockFor } from '../../../../proto/model/settings/topic-state.ts';
 import { setAttributes } from '../../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../../proto/records/batch-layout.ts';
 import { ClientRestoreTarget } from '../../../../tools/cli/restore-target.ts';
-import { startCluster } from '../../../../tools/testing/cluster.ts';
 import { until } from '../../../../tools/testing/cluster-view.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
 import { scratch } from '../../../proto/runtime/node/scratch.ts';
 import { runHighwater } from '../../../support/backup-commands.ts';
 
@@ -27,7 +27,7 @@ let ordersId = '';
 
 async function open(bucket: string, others: Record<string, string> = {}) {
   const settings = { 'remote-storage': `file://${bucket}`, ...others };
-  const cluster = await startCluster({ nodes: 1, settings });
+  const cluster = await startDevCluster({ nodes: 1, settings });
   const hw = await connect({ brokers: cluster.brokers });
   return {
     hw,

@@ -6,7 +6,7 @@ import {
 } from '../../../../tools/cli/commands/cluster.ts';
 import { clusterRemoveCommand } from '../../../../tools/cli/commands/cluster-remove.ts';
 import { clusterVotersCommand } from '../../../../tools/cli/commands/cluster-voters.ts';
-import { startCluster } from '../../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 import { runJson, runSimulated, runText } from '../../../client/support/run-command.ts';
 
@@ -14,7 +14,7 @@ describe('highwater cluster', () => {
   test('remove succeeds once the broker is unregistered, and rejects an unknown broker', {
     tags: 'slow',
   }, async () => {
-    await using cluster = await startCluster({ nodes: 2 });
+    await using cluster = await startDevCluster({ nodes: 2 });
     await using client = await connect({ brokers: cluster.brokers });
     const config = { 'min.insync.replicas': '1' } as const;
     await client.admin.createTopic({ name: 'orders', partitions: 2, replicationFactor: 1, config });
@@ -30,7 +30,7 @@ describe('highwater cluster', () => {
   test('describe suggests cluster spread when a broker has no replicas', {
     tags: 'slow',
   }, async () => {
-    await using cluster = await startCluster({ nodes: 2 });
+    await using cluster = await startDevCluster({ nodes: 2 });
     await using client = await connect({ brokers: cluster.brokers });
     const runDescribe = async () => (await runText(cluster.brokers, clusterDescribeCommand)).out;
     expect(await runDescribe()).not.toContain('cluster spread');
@@ -43,7 +43,7 @@ describe('highwater cluster', () => {
   test('describe shows the round trips between nodes, as a table and as JSON', {
     tags: 'slow',
   }, async () => {
-    await using cluster = await startCluster({ nodes: 2 });
+    await using cluster = await startDevCluster({ nodes: 2 });
     const { out } = await runText(cluster.brokers, clusterDescribeCommand);
     expect(out).toMatch(/\nROUND-TRIP +TO 1 +TO 2\nfrom 1 +- +[\d.]+ ms\nfrom 2 +[\d.]+ ms +-\n/);
     const json = await runJson(cluster.brokers, clusterDescribeCommand);
@@ -51,7 +51,7 @@ describe('highwater cluster', () => {
   });
 
   test('voters transfer prints the new active controller', { tags: 'slow' }, async () => {
-    await using cluster = await startCluster({ nodes: 3 });
+    await using cluster = await startDevCluster({ nodes: 3 });
     const active = async (...words: readonly string[]) => {
       const { out } = await runJson(cluster.brokers, clusterVotersCommand, ...words);
       const voters = out
@@ -97,7 +97,7 @@ describe('highwater cluster', () => {
   );
 
   test('features finalize accepts the supported level and rejects a higher one', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const features = (...words: string[]) =>
       runJson(cluster.brokers, clusterFeaturesCommand, ...words);
     const { out } = await features();

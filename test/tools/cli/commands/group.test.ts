@@ -6,12 +6,12 @@ import {
   groupListCommand,
   groupResetCommand,
 } from '../../../../tools/cli/commands/group.ts';
-import { startCluster } from '../../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
 import { runJson, runText } from '../../../client/support/run-command.ts';
 
 describe('highwater group reset', () => {
   test('--dry-run warns if the group has active members', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
     await client.producer().send({ topic: 'orders', value: 'pen' });
@@ -28,7 +28,7 @@ describe('highwater group reset', () => {
   });
 
   test('--to accepts an offset, last:COUNT or a time', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
     const producer = client.producer();
@@ -52,7 +52,7 @@ describe('highwater group list and describe', () => {
   test('show the total lag, and the client ID and host of each member', {
     tags: 'slow',
   }, async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers, clientId: 'invoicer' });
     await client.admin.createTopic({ name: 'orders', partitions: 2 });
     for (const partition of [0, 1, 1])
@@ -75,7 +75,7 @@ describe('highwater group list and describe', () => {
 
 describe('highwater group config', () => {
   test('sets, shows and resets a setting', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const name = 'consumer.session.timeout.ms';
     const config = async (...words: string[]) =>
       (await runText(cluster.brokers, groupConfigCommand, 'billing', ...words)).out;

@@ -6,7 +6,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
+import { createNodeRuntime } from '../../../../broker/main/disk-runtime.ts';
 import { serve, serverCommand } from '../../../../tools/cli/commands/server.ts';
 import { runCommand } from '../../../../tools/lib/command-line/command-line.ts';
 import { freePorts } from '../../../../tools/testing/free-ports.ts';

@@ -9,7 +9,7 @@ import {
   topicDescribeCommand,
   topicListCommand,
 } from '../../../../tools/cli/commands/topic.ts';
-import { startCluster } from '../../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 import { runJson, runSimulated } from '../../../client/support/run-command.ts';
 import { simulatedNodes } from '../../../client/support/simulated-nodes.ts';
@@ -128,7 +128,7 @@ describe('highwater topic', () => {
   it('alter reports that the settings were changed when adding partitions fails', {
     tags: 'slow',
   }, async () => {
-    await using real = await startCluster({ nodes: 1 });
+    await using real = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: real.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 3 });
     const words = ['orders', '--config', 'retention.ms=100000', '--partitions', '2'];
@@ -140,7 +140,7 @@ describe('highwater topic', () => {
   });
 
   it('describe and alter suggest a similar name for an unknown topic', async () => {
-    await using real = await startCluster({ nodes: 1 });
+    await using real = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: real.brokers });
     await client.admin.createTopic({ name: 'orders' });
     const described = await runJson(real.brokers, topicDescribeCommand, 'ordrs');
@@ -150,7 +150,7 @@ describe('highwater topic', () => {
   });
 
   it('describe shows offsets and sizes, and each setting with its source', async () => {
-    await using real = await startCluster({ nodes: 1 });
+    await using real = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: real.brokers });
     await client.admin.createTopic({ name: 'orders', config: { 'retention.ms': 100_000 } });
     await client.producer().send({ topic: 'orders', value: 'pen' });
@@ -186,7 +186,7 @@ describe('highwater topic', () => {
   });
 
   it('create --validate-only reports created: false and no topic ID', async () => {
-    await using real = await startCluster({ nodes: 1 });
+    await using real = await startDevCluster({ nodes: 1 });
     const { code, out, err } = await runJson(
       real.brokers,
       topicCreateCommand,
@@ -212,7 +212,7 @@ describe('highwater topic', () => {
   it('create excludes a broker being removed from the default replication factor', {
     tags: 'slow',
   }, async () => {
-    await using real = await startCluster({ nodes: 3 });
+    await using real = await startDevCluster({ nodes: 3 });
     await using client = await connect({ brokers: real.brokers });
     // The only replica will be offline, which keeps the removal in progress.
     await client.admin.createTopic({ name: 'held', assignment: [[3]] });

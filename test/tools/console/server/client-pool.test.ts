@@ -12,11 +12,12 @@ import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../../../proto/runtime/node/node-random.ts';
 import { ClientPool } from '../../../../tools/console/server/client-pool.ts';
 import { consoleClientFactory } from '../../../../tools/console/server/start-console.ts';
-import { type Cluster, startCluster } from '../../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
+import type { InProcessCluster } from '../../../../tools/testing/in-process-cluster.ts';
 
 describe('web console client pool', () => {
   it('does not let the idle timer of a failed connection close the next client', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const idleTimers = new Set<() => void>();
     const clock: Clock = {
       ...nodeClock,
@@ -44,7 +45,7 @@ describe('web console client pool', () => {
   });
 
   it('keeps capacity for others when one user opens many sessions', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const { clients } = createPool(cluster, {});
     const open = (name: string, token: number) =>
       clients.get({ name, host: '10.0.0.1', authorization: `Bearer ${token}` });
@@ -55,7 +56,7 @@ describe('web console client pool', () => {
   });
 
   it('opens no client after it has been closed', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const { describeCluster, clients } = createPool(cluster, {});
     await clients.close();
     await expect(describeCluster()).rejects.toMatchObject({ code: 'CLOSED' });
@@ -63,7 +64,7 @@ describe('web console client pool', () => {
 
   it("trusts the node's self-signed certificate", async () => {
     const settings = { 'tls-cert': pem('alone'), 'tls-key': pem('alone.key') };
-    await using cluster = await startCluster({ nodes: 1, settings });
+    await using cluster = await startDevCluster({ nodes: 1, settings });
     const { describeCluster, clients } = createPool(cluster, settings);
     expect((await describeCluster()).brokers).toHaveLength(1);
     await clients.close();
@@ -78,7 +79,7 @@ describe('web console client pool', () => {
       'tls-key': pem('server.key'),
       'tls-ca': pem('authority'),
     };
-    await using cluster = await startCluster({
+    await using cluster = await startDevCluster({
       nodes: 1,
       settings: { ...settings, 'tokens-file': join(folder, 'tokens') },
     });
@@ -101,7 +102,7 @@ describe('web console client pool', () => {
       'tls-key': join(folder, 'node.key'),
       'tls-ca': join(folder, 'ca.pem'),
     };
-    await using cluster = await startCluster({ nodes: 1, settings });
+    await using cluster = await startDevCluster({ nodes: 1, settings });
     const { describeCluster, clients, certificates } = createPool(cluster, settings);
     await describeCluster();
     install('renewed-server', 'stranger-authority');
@@ -115,7 +116,7 @@ describe('web console client pool', () => {
 });
 
 /** Creates the pool that the console of a node with these settings would use. */
-function createPool({ brokers }: Cluster, settings: Readonly<Record<string, string>>) {
+function createPool({ brokers }: InProcessCluster, settings: Readonly<Record<string, string>>) {
   const addresses = { 'peer-listen': '127.0.0.1:0', quorum: '1@127.0.0.1:0' };
   const certificates = openCertificates(createNodeConfig({ ...settings, ...addresses }), {
     logger: silentLogger,

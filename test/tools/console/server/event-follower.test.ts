@@ -7,7 +7,7 @@ import { emptyImage } from '../../../../proto/metadata/image.ts';
 import { type NodeId, nodeId } from '../../../../proto/model/ids.ts';
 import { revision } from '../../../../proto/model/offset.ts';
 import { EventFollower } from '../../../../tools/console/server/event-follower.ts';
-import { startCluster } from '../../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
 
 let active: NodeId;
 let term: number;
@@ -87,7 +87,7 @@ describe('web console event feed', () => {
 
 describe('web console timeline', () => {
   it('shows a lost quorum', { tags: 'slow' }, async () => {
-    await using cluster = await startCluster({ nodes: 2 });
+    await using cluster = await startDevCluster({ nodes: 2 });
     await cluster.kill(2);
     const { body } = await fetch(`http://${cluster.httpAddresses[0]}/api/live`);
     let feed = '';

@@ -13,7 +13,7 @@ import {
   createRecordPageReader,
   parseRecordsQuery,
 } from '../../../../tools/console/server/record-pages.ts';
-import { startCluster } from '../../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
 import { batch } from '../../../broker/storage/batches.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 import { liveHeapBytes } from '../../../support/live-heap.ts';
@@ -27,7 +27,7 @@ function page(client: Client, query: string, clock = nodeClock, request = new Ab
 
 describe('console record pages', () => {
   it('flags a page as truncated only if more records follow', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1 });
     const producer = client.producer();
@@ -47,7 +47,7 @@ describe('console record pages', () => {
   it('limits the response size when records consist mostly of headers', {
     tags: 'slow',
   }, async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1 });
     const headers = Array.from({ length: 20 }, (_, at) => {

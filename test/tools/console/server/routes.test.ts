@@ -21,12 +21,12 @@ import { ClientPool } from '../../../../tools/console/server/client-pool.ts';
 import type { LiveFeed } from '../../../../tools/console/server/live-feed.ts';
 import { serveConsole } from '../../../../tools/console/server/routes.ts';
 import { consoleClientFactory } from '../../../../tools/console/server/start-console.ts';
-import { startCluster } from '../../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
 import { startSingleNode } from '../../../broker/main/single-node.ts';
 
 describe('web console API', () => {
   it('cancels a groups or records request when the browser disconnects', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1 });
     await client.producer().send({ topic: 'orders', value: 'one' });
@@ -72,7 +72,7 @@ describe('web console API', () => {
   });
 
   it('blames the request, not the cluster, for a URL with a wrong offset or name', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1 });
     const statuses = [
@@ -86,7 +86,7 @@ describe('web console API', () => {
   });
 
   it('rejects reads that a browser makes for another site', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const url = `http://${cluster.httpAddresses[0]}/api/session`;
     const statuses = ['cross-site', 'same-site', 'same-origin', 'none'].map(
       async (site) =>
@@ -102,7 +102,7 @@ describe('web console API', () => {
       'tls-key': `${folder}/server.key.pem`,
       'tls-ca': `${folder}/authority.pem`,
     };
-    await using cluster = await startCluster({ nodes: 1, settings });
+    await using cluster = await startDevCluster({ nodes: 1, settings });
     const statuses = ['records', 'value', 'session'].map(
       async (name) =>
         (await fetch(`http://${cluster.httpAddresses[0]}/api/${name}`, { method: 'HEAD' })).status,
@@ -140,7 +140,7 @@ describe('web console API', () => {
     tags: 'slow',
   }, async () => {
     const settings = { roles: 'controller', 'election-ms': '200' };
-    await using cluster = await startCluster({ nodes: 2, settings });
+    await using cluster = await startDevCluster({ nodes: 2, settings });
     const [address = ''] = cluster.httpAddresses;
     expect(await firstState(address, ({ controller }) => controller !== null)).toMatchObject({
       isStale: false,
@@ -154,7 +154,7 @@ describe('web console API', () => {
 
 describe('web console actions', () => {
   it('rejects forged, rebound, oversized and malformed requests', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const own = { 'x-highwater-control': '1' };
     const send = (
       headers: Record<string, string>,

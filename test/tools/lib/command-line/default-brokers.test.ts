@@ -9,7 +9,7 @@ import {
   defaultBrokers,
   firstToAnswer,
 } from '../../../../tools/lib/command-line/default-brokers.ts';
-import { startCluster } from '../../../../tools/testing/cluster.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
 
 const refusing = '127.0.0.1:1';
 
@@ -60,7 +60,7 @@ async function listTopics(
 
 describe('the default brokers of the CLI', () => {
   it('falls back past an address that refuses the connection, and says so', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     const { code, text, tried } = await listTopics([refusing, ...cluster.brokers, refusing]);
     expect(text).toContain('127.0.0.1:9092 does not answer, so this command uses 127.0.0.1:9095.');
     expect({ code, tried }).toEqual({ code: 0, tried: defaultBrokers.slice(0, 2) });

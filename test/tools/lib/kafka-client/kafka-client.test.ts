@@ -11,8 +11,8 @@ import {
   KafkaClient,
   type KafkaClientOptions,
 } from '../../../../tools/lib/kafka-client/kafka-client.ts';
-import { startCluster } from '../../../../tools/testing/cluster.ts';
 import { partitionInfo } from '../../../../tools/testing/cluster-view.ts';
+import { startDevCluster } from '../../../../tools/testing/dev-cluster.ts';
 import { password, startLoginNode } from '../../../broker/security/login/login-node.ts';
 import { scratch } from '../../../proto/runtime/node/scratch.ts';
 
@@ -51,7 +51,7 @@ describe('KafkaClient', () => {
       'tls-key': pem('server.key'),
       'tokens-file': tokens,
     };
-    await using cluster = await startCluster({ nodes: 1, settings });
+    await using cluster = await startDevCluster({ nodes: 1, settings });
     const brokersWith = async (token: string, tls: object) => {
       const login = { mechanism: 'OAUTHBEARER', token } as const;
       using client = new KafkaClient({ brokers: cluster.brokers, tls, login });
@@ -71,7 +71,7 @@ describe('KafkaClient', () => {
   });
 
   it('names an address that refuses the connection, and one that speaks another protocol', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
+    await using cluster = await startDevCluster({ nodes: 1 });
     for (const address of ['127.0.0.1:1', cluster.httpAddresses[0] ?? '']) {
       using client = new KafkaClient({ brokers: [address] });
       await expect(client.metadata()).rejects.toThrow(address);
@@ -81,7 +81,7 @@ describe('KafkaClient', () => {
   it('writes and reads every record once and in order through a failover', {
     tags: 'slow',
   }, async () => {
-    await using cluster = await startCluster({ nodes: 3 });
+    await using cluster = await startDevCluster({ nodes: 3 });
     await using admin = await connect({ brokers: cluster.brokers });
     const topic = 'orders';
     await admin.admin.createTopic({ name: topic, partitions: 1 });
