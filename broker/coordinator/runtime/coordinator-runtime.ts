@@ -346,6 +346,8 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
     const apply = this.#repairOf(replica, async () => {
       // A load that is under way must not start to serve.
       this.#running.get(replica)?.coordinator.close();
+      // The deletion then removes every damaged file. Compaction would stop at one that remained.
+      await replica.log.rewriter.roll();
       await salvage.appendTo(log);
       await replica.retention.deleteRecords(logEndOffset);
     });

@@ -7,7 +7,7 @@ import { startQueue } from '../../client/queue/queue-cluster.ts';
 import type { QueueFixture } from '../../client/queue/workers.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
 import { RawWorker } from '../cluster/queues/raw-worker.ts';
-import { deleteFile, filesIn } from '../damage/log-files.ts';
+import { contentOf, deleteFile, filesIn, storedBatches } from '../damage/log-files.ts';
 import {
   coordinatorOf,
   damage,
@@ -114,6 +114,19 @@ describe('the repair of a damaged coordinator', { tags: 'slow' }, () => {
       expect(await work(q)).toEqual([String(leader)]);
     }
     expect((await q.run(admin.health())).problems).toEqual([]);
+  });
+
+  it('leaves no damaged segment behind, at which compaction of the only replica would stop', async () => {
+    const { q, target, folder } = await startWithBacklog();
+    await damage(q, folder, (batches) => batches.slice(2, 3));
+    await repair(q, target);
+    const batches = q.cluster.brokers.flatMap(({ disk }) => storedBatches(disk, folder));
+    const files = q.cluster.brokers.flatMap(({ disk }) =>
+      filesIn(disk, folder).map((path) => contentOf(disk, path)),
+    );
+    expect(Buffer.concat(batches.map(({ bytes }) => bytes)).length).toBe(
+      Buffer.concat(files).length,
+    );
   });
 
   it("keeps a group's last intact commit, and points to group reset", async () => {
