@@ -172,7 +172,8 @@ function queueSection(): string[] {
     'supply them, it logs `queue-task-failed`: repair the cause, or delete those records.',
     '',
     'Key order holds within a partition, so adding partitions to a topic in `queue.topics` is refused while a queue with key',
-    'order has unfinished jobs in it. Stop its producers until they know the new partitions.',
+    'order has unfinished jobs in it. Stop its producers until they know the new partitions. A mirrored topic follows its',
+    'source regardless.',
     '',
   ];
 }

@@ -5,6 +5,7 @@
 
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { topicState } from '../../../proto/model/settings/topic-state.ts';
 import type { AdminChange } from '../../cluster/controller-gateway.ts';
 import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import type { QueueProgress } from '../../queue/queue-progress.ts';
@@ -22,6 +23,8 @@ export async function checkKeyOrderSurvives(
   const topic = topicNamed(metadata.image, name);
   // The controller answers these, which include the repeat of a request that has succeeded.
   if (topic === undefined || total <= topic.partitions.size) return;
+  // The source has already moved the keys, and a refusal would only stop the mirror.
+  if (topicState(topic.settings.guardLock).kind === 'mirroring') return;
   for (const queue of metadata.image.queues.values()) {
     if (queue.settings.order !== 'key' || !queue.settings.topics.includes(name)) continue;
     const unfinished = (await progress.describe(queue.name)).find(

@@ -113,6 +113,21 @@ describe('a mirror', () => {
       });
     }));
 
+  it('follows new partitions although a queue with key order has a backlog here', () =>
+    MirrorScene.play(async (scene) => {
+      const { source, target } = scene;
+      await source.create('orders');
+      await source.send('orders', 'a');
+      const { mirror } = scene.startMirror();
+      await scene.untilCaughtUp();
+      await target.admin.createQueue({ name: 'shipping', topics: ['orders'], order: 'key' });
+      await source.admin.addPartitions('orders', 2);
+      await source.client.producer().send({ topic: 'orders', partition: 1, key: 'k', value: 'v' });
+      await scene.world.sleep(4_000);
+      expect(mirror.problems).toEqual([]);
+      expect(await target.read('orders')).toEqual(['0@0 a=a', '1@0 k=v']);
+    }));
+
   it('copies again what this cluster has lost', slow, () =>
     MirrorScene.play(
       async (scene) => {
