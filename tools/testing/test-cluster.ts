@@ -138,7 +138,7 @@ class TestCluster extends InProcessCluster implements Cluster {
     }
     this.#shared.watchdog.start(() =>
       this.#servingBrokers()
-        .filter(({ api }) => api.admin.measureDisk().isDiskFull)
+        .filter(({ api, role }) => role.replicaManager && api.admin.measureDisk().spareBytes === 0)
         .map(({ id }) => id),
     );
   }
