@@ -28,7 +28,8 @@ export function salvageQueues(
     ...rewound.flatMap((share) => rewindShare(store, share)),
   ])
     salvage.correct(queueMachine.encode(record));
-  return describeRewinds(store, rewound, image, queues);
+  const rewinds = [...describeRewinds(store, rewound, image, queues)];
+  return rewinds.length > 0 ? rewinds : ['No queue loses progress here, so none needs a reset.'];
 }
 
 function* describeRewinds(

@@ -236,7 +236,7 @@ export const commands: readonly LazyCommand[] = [
   ...commandsIn(() => import('./commands/cluster-recover.ts'), {
     clusterRecoverCommand: [
       'cluster recover',
-      'Rebuild the quorum from one stopped controller after a lost majority or a fork.',
+      'On a stopped node, rebuild a damaged row, or the quorum after a lost majority or a fork.',
     ],
   }),
   ...commandsIn(() => import('./commands/restore.ts'), {

@@ -161,11 +161,12 @@ export class ReassignmentRunner {
       replicas: to,
       waitingFor: [],
       fullDiskNodes: [],
-      isAddingReplicas: true,
+      isAddingReplicas: copiesData({ from, to }),
     };
     const wasRunning = this.#running.has(name);
     // Track it before the call, so that it is also listed after an interrupt during the call.
-    if (copiesData({ from, to }) && !wasRunning) this.#running.set(name, move);
+    const isReordering = !move.isAddingReplicas && to.length === from.length;
+    if (!isReordering && !wasRunning) this.#running.set(name, move);
     try {
       // The plan may be hours old. Without `expectedReplicas`, it could drop replicas added since.
       await this.#client.admin.reassignPartition({ topic, partition }, to, {

@@ -325,7 +325,7 @@ function describeReassignment(
     .map((node) => (brokers.get(node)?.state === 'fenced' ? `${node} (fenced)` : node));
   if (behind.length > 0) return `a reassignment: broker ${behind.join(', ')} to catch up`;
   if (state.needsVerification && !removing.includes(leader))
-    return `a reassignment: broker ${leader} to verify its log`;
+    return `a reassignment: broker ${leader} to verify its log, and to repair any damage that health lists`;
   const inSync = staying.filter((node) => isr.includes(node));
   const areDrained = inSync.every((node) => brokers.get(node)?.intent !== 'serve');
   if (!removing.includes(leader) || !areDrained) return '';

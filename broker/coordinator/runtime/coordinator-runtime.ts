@@ -304,7 +304,9 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
     return {
       count: unreadable.count,
       records: unreadable.list(maxListedRecords),
-      consequences: this.#consequences([]),
+      consequences: this.#consequences([
+        'If this broker was downgraded, upgrade it again instead. That loses nothing.',
+      ]),
       apply: this.#repairOf(replica, () => coordinator.discardUnreadable()),
     };
   }

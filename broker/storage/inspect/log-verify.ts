@@ -124,7 +124,9 @@ async function verifyLog(
         state.torn.push(name);
         break;
       }
-      addProblem(end.reason ?? 'invalid batch', file.path, end.position, damagedOffsets(end));
+      const isDeleted = (end.next?.header.baseOffset ?? Infinity) <= metadata.logStartOffset;
+      const reason = `${end.reason ?? 'invalid batch'}${isDeleted ? ', in records that were deleted' : ''}`;
+      addProblem(reason, file.path, end.position, damagedOffsets(end));
     }
     state.onProgress(state);
   }

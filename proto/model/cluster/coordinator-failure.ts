@@ -18,7 +18,7 @@ const lossByTopic: ReadonlyMap<string, string> = new Map([
   ],
   [
     '__queues',
-    'Queues whose progress is lost go back, at most to the start of the log, so finished and cancelled jobs will run again. To skip those, stop the workers and run "highwater queue reset".',
+    'Queues whose progress is lost go back, at most to the start of the log, so finished and cancelled jobs will run again. To skip those, stop the workers and run "highwater queue reset" with the offset of the first unfinished job, because it also skips waiting jobs below that offset.',
   ],
   [
     '__transactions',

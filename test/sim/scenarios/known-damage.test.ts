@@ -57,6 +57,7 @@ describe('a reassignment that only removes replicas', { tags: 'slow' }, () => {
     for (const node of scene.brokers) damagerOf(scene, node)(20);
     const held = await runCli(scene, topicAlterCommand, 't --replication-factor 1');
     expect(held.code).toBe(1);
+    expect(held.err).not.toContain('already being reassigned');
     expect(held.err).toContain('"highwater cluster reassign TOPIC/PARTITION --cancel"');
     expectReplicas(scene, scene.brokers);
     const [, line = ''] = /"highwater cluster reassign (t\/0 \d --force)"/.exec(held.err) ?? [];

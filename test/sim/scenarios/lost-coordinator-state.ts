@@ -113,7 +113,7 @@ export const damages = {
   'a state that later ones have replaced': {
     select: (batches) => batches.slice(2, 3),
     firstJob: 5,
-    consequences: [],
+    consequences: ['No queue loses progress here, so none needs a reset.'],
   },
   'the latest state of a block': {
     select: (batches) => batches.slice(-1),

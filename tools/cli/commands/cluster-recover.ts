@@ -71,6 +71,10 @@ export const clusterRecoverCommand: Command = {
         throw new UsageError('--choose-history cannot be combined with --accept-loss or --address');
       if (context.has('choose-history')) return choose(context, store, survey);
       printReport(context, survey, identity);
+      if (store.hasLostVote)
+        context.output.print(
+          '\nThe row quorum/vote is damaged, so its term is unknown. Recovery rebuilds it.',
+        );
       const isAlone = survey.voters.every(({ nodeId }) => nodeId === identity.nodeId);
       context.output.print(`\n${describeRisk(survey, isAlone)}`);
       const self = survivingVoter(survey, identity, context.option('address'));
@@ -98,7 +102,8 @@ async function rebuildRows(context: CommandContext, store: RecoverableStore): Pr
   output.value({ damagedRows: store.vitalRows });
   output.print(`
 These rows can be rebuilt from the node's other files. That keeps its records and metadata, and changes no voter.
-But the next start cannot tell whether a part of the flush journal is missing too.`);
+But the next start cannot tell whether a part of the flush journal is missing too. If one is, the latest records
+before a crash are lost without a warning, so check the disk, and compare the end offsets with what producers have written.`);
   const isAccepted = context.has('accept-loss');
   if (isAccepted) await store.commit([]);
   output.print(

@@ -39,7 +39,7 @@ export const clusterRepairCoordinatorCommand: Command = {
     output.note(
       acceptLoss
         ? `Discarded ${found}. The coordinator of ${name} has loaded.`
-        : `${name} has ${found}. Nothing has been changed. If this broker was downgraded, upgrade it again. Otherwise, run again with --accept-loss.`,
+        : `${name} has ${found}. Nothing has been changed. To discard them, run again with --accept-loss.`,
     );
     return acceptLoss ? exitCodes.ok : exitCodes.checkFailed;
   },

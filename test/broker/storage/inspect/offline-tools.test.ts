@@ -105,6 +105,21 @@ describe('verifyLogs', () => {
     expect(await verify(world)).toMatchObject({ batches: 2, faults });
   });
 
+  it('says so if the damaged records were deleted', async () => {
+    const world = new LogWorld();
+    await world.start();
+    const log = await world.create();
+    await world.appendSingly(log, 4, payload);
+    log.setHighWatermark(log.logEndOffset);
+    await world.run(log.retention.deleteRecords(offset(1)));
+    await world.stop();
+    for (const at of [0, 2]) flipBit(world.disk, file, 8 * (at * payload + 1_000));
+    expect((await verify(world)).faults.map(({ reason }) => reason)).toEqual([
+      'checksum mismatch, in records that were deleted',
+      'checksum mismatch',
+    ]);
+  });
+
   it('reports a missing first segment', async () => {
     const world = await stoppedNode();
     const disk = world.disk.mount(world.time.clock);
