@@ -111,7 +111,7 @@ function withErrorCode<Value>(value: Value, errorCode: number | undefined): Valu
     return value.map((item: unknown) => withErrorCode(item, errorCode)) as Value;
   if (ArrayBuffer.isView(value)) return value;
   const fields = Object.entries(value).map(([name, field]: [string, unknown]) =>
-    name === 'errorCode' && field !== 0
+    ['errorCode', 'partitionErrorCode'].includes(name) && field !== 0
       ? [name, errorCode]
       : [name, withErrorCode(field, errorCode)],
   );

@@ -204,6 +204,17 @@ describe('a fault for one partition of a write', () => {
   });
 });
 
+describe('an error that Highwater has no code for', () => {
+  it('reaches a Kafka client that adds partitions to a transaction', async () => {
+    const producer = await connected(kafkaOn(cluster).producer({ transactionalId: 'shop' }));
+    const transaction = await producer.transaction();
+    cluster.faults.fail({ request: 'AddPartitionsToTxn', error: 'OPERATION_NOT_ATTEMPTED' });
+    await expect(
+      transaction.send({ topic: 'orders', messages: [{ value: 'book' }] }),
+    ).rejects.toMatchObject({ type: 'OPERATION_NOT_ATTEMPTED' });
+  });
+});
+
 describe('a held write', () => {
   it('is not overtaken by the writes behind it on its connection', async () => {
     const producer = await connected(kafkaOn(cluster).producer());
