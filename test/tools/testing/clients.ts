@@ -21,10 +21,10 @@ export interface TestClient {
     cluster: Cluster,
     options?: { clientId?: string; idempotent?: boolean },
   ): Promise<TestProducer>;
-  /** Reads the topic `orders` in the group `billing`, until the test ends. */
+  /** Reads the topic `orders` in a group, by default `billing`, until the test ends. */
   consumer(
     cluster: Cluster,
-    options?: { clientId?: string; from?: 'earliest' | 'latest' },
+    options?: { clientId?: string; group?: string; from?: 'earliest' | 'latest' },
   ): Promise<TestConsumer>;
 }
 
@@ -55,9 +55,9 @@ export const kafkajsClient: TestClient = {
     );
     return { send: (topic, value) => producer.send({ topic, messages: [{ value }] }) };
   },
-  async consumer(cluster, { clientId = 'billing', from = 'earliest' } = {}) {
+  async consumer(cluster, { clientId = 'billing', group = 'billing', from = 'earliest' } = {}) {
     const retry = { initialRetryTime: 10, maxRetryTime: 200, retries: 100 };
-    const options = { groupId: 'billing', maxWaitTimeInMs: 20, heartbeatInterval: 50, retry };
+    const options = { groupId: group, maxWaitTimeInMs: 20, heartbeatInterval: 50, retry };
     const consumer = await connected(kafkaOn(cluster, { clientId }).consumer(options));
     const seen: string[] = [];
     await consumer.subscribe({ topic: 'orders', fromBeginning: from === 'earliest' });
@@ -87,10 +87,10 @@ export const highwaterClient: TestClient = {
     const producer = (await highwaterOn(cluster, clientId)).producer({ idempotent });
     return { send: (topic, value) => producer.send({ topic, value }) };
   },
-  async consumer(cluster, { clientId = 'billing', from = 'earliest' } = {}) {
+  async consumer(cluster, { clientId = 'billing', group = 'billing', from = 'earliest' } = {}) {
     const client = await highwaterOn(cluster, clientId);
     const consumer = client.consumer({
-      group: 'billing',
+      group,
       topics: ['orders'],
       from,
       autoCommitIntervalMs: 20,

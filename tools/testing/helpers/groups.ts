@@ -56,7 +56,7 @@ export async function waitForGroup(
 async function describeBacklog(
   brokers: Brokers,
   activity: ClientActivity,
-  { lags, members }: GroupDescription,
+  { group, lags, members }: GroupDescription,
   target: NamedPartition,
 ): Promise<string[]> {
   const { topicId, partition } = brokers.partition(target);
@@ -68,7 +68,8 @@ async function describeBacklog(
     owned.some((each) => each.topicId === topicId && each.partitions.includes(partition)),
   );
   // A new group may start at the end. Until it has fetched, it would skip a record that is sent now.
-  const from = committed ?? (owner ? activity.firstFetchOf(owner.clientId, topicId, partition) : 0);
+  const from =
+    committed ?? (owner ? activity.startOf(group, owner.clientId, topicId, partition) : 0);
   if (from === undefined) return [`has not begun to fetch ${name}`];
   const { records } = await readPartition(brokers, target, from);
   if (records.length === 0) return [];

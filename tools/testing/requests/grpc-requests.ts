@@ -104,8 +104,9 @@ class Call {
   describe(message: unknown): FaultHit | undefined {
     const { kind, fields } = this.#classify(message) ?? {};
     if (kind === undefined || fields === undefined) return undefined;
-    if (fields.memberId) this.host.interceptor.activity.noteMember(this.caller, fields.memberId);
-    return describeRequest(this.host, kind, this.caller.clientId, fields);
+    const described = describeRequest(this.host, kind, this.caller.clientId, fields);
+    this.host.interceptor.activity.noteMember(this.caller, described, fields.memberId);
+    return described;
   }
 
   /** Undefined unless the response is that of a fetch which has found records. */
@@ -296,7 +297,7 @@ class InterceptedStream implements RpcStreamHandlers<unknown> {
     for (const read of start) {
       const topicId = topicNamed(host.image(), topicNameIn(host, read))?.topicId;
       if (topicId)
-        host.interceptor.activity.noteFetch(caller, topicId, read.partition, read.offset);
+        host.interceptor.activity.noteStart(caller, topicId, read.partition, read.offset);
     }
   }
 

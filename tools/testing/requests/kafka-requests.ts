@@ -64,8 +64,9 @@ function interceptRequest(
   const kind = kindOf(api, request);
   if (kind === undefined) return handler.handle(context, request);
   const fields = kind === 'FindCoordinator' ? coordinatorFields(request) : (request as Fields);
-  if (fields.memberId) host.interceptor.activity.noteMember(callerOf(context), fields.memberId);
-  return host.interceptor.run(describeRequest(host, kind, context.clientId, fields), {
+  const described = describeRequest(host, kind, context.clientId, fields);
+  host.interceptor.activity.noteMember(callerOf(context), described, fields.memberId);
+  return host.interceptor.run(described, {
     ...connectionOf(context),
     serve() {
       // A write that was held may arrive after its client has given up, as on a slow network.

@@ -137,6 +137,23 @@ describe.each(clients)('a group of $name', (client) => {
     expect(consumer.seen).toEqual(['new']);
   });
 
+  it('is not mistaken for another group that has the same client ID', async () => {
+    await (await client.producer(cluster)).send('orders', 'old');
+    await client.consumer(cluster, { group: 'audit', from: 'latest' });
+    await cluster.waitForGroup('audit');
+
+    const fetch = cluster.faults.hold({ request: 'Fetch', times: Infinity });
+    await client.consumer(cluster, { from: 'earliest' });
+    await fetch.wait();
+    await cluster.waitForGroup('audit');
+    await expect(cluster.waitForGroup('billing', atOnce)).rejects.toThrow('timed out');
+    fetch.release();
+    await cluster.waitForGroup('billing');
+
+    await client.consumer(cluster, { group: 'mail', from: 'latest' });
+    await cluster.waitForGroup('mail');
+  });
+
   it('rebalances on request, and keeps its members', async () => {
     await Promise.all(['one', 'two'].map((clientId) => client.consumer(cluster, { clientId })));
     await cluster.waitForGroup('billing', { members: 2 });
