@@ -3,11 +3,12 @@
  *
  * An application that was started once for many tests is still reading. If its topics began at offset 0
  * again, it would keep its old position and skip records. So its groups and queues stay, and their
- * topics are only emptied.
+ * topics are only emptied. So is the topic with the progress of schedules, which they create only once.
  */
 
 import type { TopicImage } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { holdsProgress } from '../../../proto/model/settings/topic-settings.ts';
 import { nodeRandom } from '../../../proto/runtime/node/node-random.ts';
 import type { ClientActivity } from '../requests/client-activity.ts';
 import type { Brokers } from './brokers.ts';
@@ -29,7 +30,7 @@ export async function clearCluster(
   const topics = brokers.image.topics.values().filter(({ isInternal }) => !isInternal);
   await Promise.all(
     topics.map((topic) =>
-      inUse.has(topic.name)
+      inUse.has(topic.name) || holdsProgress(topic.name, topic.settings)
         ? emptyTopic(brokers, topic, wait)
         : brokers.change(wait, `topic "${topic.name}" to be deleted`, 'deleteTopic', {
             name: topic.name,

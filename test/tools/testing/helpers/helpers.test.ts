@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { connect } from '../../../../client/index.ts';
 import { type Cluster, startCluster } from '../../../../tools/testing/index.ts';
 import { clients, connected, highwaterOn, kafkaOn, valuesOf } from '../clients.ts';
 
@@ -270,6 +271,15 @@ describe('a reset', () => {
     ];
     expect(await Promise.all(lists)).toEqual(lists.map(() => []));
     expect((await groups.config('billing')).every(({ isDefault }) => isDefault)).toBe(true);
+  });
+
+  it('lets a running schedule go on', { tags: 'slow' }, async () => {
+    await using own = await startCluster({ nodes: 1, topics: ['bills'] });
+    await using hw = await connect({ brokers: own.brokers, logger: false });
+    await hw.schedule('monthly', { cron: '* * * * * *', topic: 'bills', value: 'bill' });
+    await own.waitForRecords('bills');
+    await own.reset();
+    expect(await own.waitForRecords('bills')).not.toEqual([]);
   });
 
   it('brings back nodes that are down, paused, cut off or wiped', { tags: 'slow' }, async () => {
