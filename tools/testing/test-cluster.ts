@@ -9,6 +9,8 @@ import type { StartConsole } from '../../broker/main/node-http.ts';
 import type { NodeRuntime } from '../../broker/main/node-runtime.ts';
 import { createAuthenticator } from '../../broker/security/access-setup.ts';
 import { emptyImage } from '../../proto/metadata/image.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import type {
   Cluster,
   CoordinatorKey,
@@ -207,6 +209,7 @@ class TestCluster extends InProcessCluster implements Cluster {
       await this.#recoverNodes();
       await this.ready(options);
       await this.#contents.restore(interceptor.activity, { ...recovery, ...options });
+      await this.#letNewsReachClients();
     } finally {
       release();
     }
@@ -234,6 +237,13 @@ class TestCluster extends InProcessCluster implements Cluster {
     await Promise.all(
       nodes.filter((node) => !this.isRunning(node)).map((node) => this.restart(node)),
     );
+  }
+
+  /** Highwater's client is told of new topics, and until then writes to the deleted ones. */
+  async #letNewsReachClients(): Promise<void> {
+    const routes = this.network.routes.filter(({ to }) => to === 'client');
+    const delayMs = Math.max(...routes.map(({ state }) => state.delayMs + state.jitterMs));
+    if (delayMs > 0) await sleep(nodeClock, 2 * delayMs);
   }
 
   #servingBrokers(): ServingBroker[] {

@@ -195,6 +195,8 @@ class InterceptedStream implements RpcStreamHandlers<unknown> {
     if (request === undefined) return this.#guard(this.#requests.run(undefined, serve));
     const served = host.interceptor.run(request, {
       line: this.#requests,
+      // A client that missed the new topics would address its next write to a deleted one.
+      passesReset: method === 'WatchMetadata',
       serve,
       serveUnanswered: () => this.#serveUnanswered(message, request),
       refuse: (refusal) => this.#refuse(message, refusal),

@@ -42,6 +42,8 @@ type MaybePromise<Value> = Value | Promise<Value>;
 
 export interface Exchange<Response> {
   readonly line: RequestLine;
+  /** Set for a request that is served even during a reset. */
+  readonly passesReset?: boolean;
   serve(): MaybePromise<Response>;
   /** Serves the request, and settles when its response would be sent. Defaults to `serve`. */
   serveUnanswered?(): Promise<unknown>;
@@ -90,7 +92,8 @@ export class Interceptor {
     if (!backgroundKinds.has(request.request)) this.#onActivity();
     const { line } = exchange;
     const fault = this.#armed.values().find((each) => each.claim(request));
-    if (fault === undefined) return line.run(this.#pause, () => exchange.serve());
+    if (fault === undefined)
+      return line.run(exchange.passesReset ? undefined : this.#pause, () => exchange.serve());
     const { effect } = fault;
     if (effect.kind === 'loseResponse')
       return line.run(undefined, async () => {

@@ -273,6 +273,16 @@ describe('a reset', () => {
     expect((await groups.config('billing')).every(({ isDefault }) => isDefault)).toBe(true);
   });
 
+  it('ends only when a distant client knows the new topics', async () => {
+    await using own = await startCluster({ nodes: 1, topics: ['bills'], network: 'remote-client' });
+    await using hw = await connect({ brokers: own.brokers, logger: false });
+    const producer = hw.producer();
+    await producer.send({ topic: 'bills', value: 'old' });
+    await own.reset();
+    await producer.send({ topic: 'bills', value: 'new' });
+    expect(await valuesOf(own, 'bills')).toEqual(['new']);
+  });
+
   it('lets a running schedule go on', { tags: 'slow' }, async () => {
     await using own = await startCluster({ nodes: 1, topics: ['bills'] });
     await using hw = await connect({ brokers: own.brokers, logger: false });
