@@ -135,6 +135,7 @@ class TestCluster extends InProcessCluster implements Cluster {
     try {
       await this.#contents.create(recovery);
     } catch (caught) {
+      this.#shared.waits.abandon();
       await this.close();
       throw caught;
     }

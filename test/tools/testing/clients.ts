@@ -57,7 +57,13 @@ export const kafkajsClient: TestClient = {
   },
   async consumer(cluster, { clientId = 'billing', group = 'billing', from = 'earliest' } = {}) {
     const retry = { initialRetryTime: 10, maxRetryTime: 200, retries: 100 };
-    const options = { groupId: group, maxWaitTimeInMs: 20, heartbeatInterval: 50, retry };
+    const options = {
+      groupId: group,
+      maxWaitTimeInMs: 20,
+      heartbeatInterval: 50,
+      sessionTimeout: 6_000,
+      retry,
+    };
     const consumer = await connected(kafkaOn(cluster, { clientId }).consumer(options));
     const seen: string[] = [];
     await consumer.subscribe({ topic: 'orders', fromBeginning: from === 'earliest' });

@@ -3,7 +3,8 @@ import { mkdtempDisposableSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type kafkajs from 'kafkajs';
+import { setImmediate } from 'node:timers/promises';
+import kafkajs from 'kafkajs';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { codecs, connect, defineTopic } from '../../../client/index.ts';
 import { metadataApi } from '../../../proto/kafka/messages/records.ts';
@@ -12,6 +13,15 @@ import { startCluster as startInMemory } from '../../../tools/testing/in-memory.
 import { type Cluster, type ClusterOptions, startCluster } from '../../../tools/testing/index.ts';
 import { KafkaTestClient } from '../../support/kafka-client.ts';
 import { connected, highwaterOn, kafkaOn, valuesOf } from './clients.ts';
+
+function collectWarnings(): string[] {
+  const warnings: string[] = [];
+  const onWarning = ({ name, message }: Error) =>
+    name === 'HighwaterTestingWarning' && warnings.push(message);
+  process.on('warning', onWarning);
+  onTestFinished(() => void process.off('warning', onWarning));
+  return warnings;
+}
 
 describe('the topics of a new cluster', () => {
   it('have their settings, and their records where a producer would have put them', async () => {
@@ -81,7 +91,11 @@ describe('the timing of groups', () => {
   ])('with the settings %j is described as %j', async (settings, [delay, heartbeat]) => {
     await using cluster = await startCluster({ nodes: 1, settings });
     const admin = await connected(kafkaOn(cluster).admin());
-    const resource = { type: 4, name: '1', configNames: ['group.initial.rebalance.delay.ms'] };
+    const resource = {
+      type: kafkajs.ConfigResourceTypes.BROKER,
+      name: '1',
+      configNames: ['group.initial.rebalance.delay.ms'],
+    };
     const { resources } = await admin.describeConfigs({
       resources: [resource],
       includeSynonyms: false,
@@ -133,7 +147,7 @@ describe('signing in', () => {
           mechanism,
           username: 'ann',
           password: 'secret',
-        } as kafkajs.SASLOptions),
+        }),
       ).toBe('written');
     expect(
       await write(cluster, { mechanism: 'plain', username: 'ann', password: 'wrong' }),
@@ -221,10 +235,7 @@ describe('the faults of a machine', () => {
     tags: 'slow',
   }, async () => {
     await using cluster = await startCluster({ nodes: 1, topics: ['orders'], diskBytes: '32MiB' });
-    const warnings: string[] = [];
-    const onWarning = ({ message }: Error) => warnings.push(message);
-    process.on('warning', onWarning);
-    onTestFinished(() => void process.off('warning', onWarning));
+    const warnings = collectWarnings();
     const producer = await connected(kafkaOn(cluster).producer({ retry: { retries: 0 } }));
     const fill = async () => {
       for (let sent = 0; sent < 100; sent++)
@@ -294,6 +305,16 @@ describe('wrong options', () => {
     await expect(startCluster({ nodes: 1, topicDefaults: { 'num.partition': 2 } })).rejects.toThrow(
       'num.partitions',
     );
+  });
+
+  it('give no warning about the steps that were under way', async () => {
+    const warnings = collectWarnings();
+    const acls = [{ principal: 'ann', topic: 'orders', operations: ['read' as const] }];
+    await expect(startCluster({ nodes: 1, users: { ann: 'secret' }, acls })).rejects.toThrow(
+      'User:',
+    );
+    await setImmediate();
+    expect(warnings).toEqual([]);
   });
 
   it.each<[object, string]>([

@@ -1,6 +1,6 @@
 /** Finds and moves the leaders of partitions, and with them the coordinators. */
 
-import { validateNodeId, validatePartition } from '../../../client/validation.ts';
+import { invalidRequest, validateNodeId, validatePartition } from '../../../client/validation.ts';
 import { groupsTopic, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
@@ -126,5 +126,9 @@ export function findLaggingReplica(brokers: Brokers): string | undefined {
 }
 
 function nameOf({ topic, partition }: NamedPartition): string {
+  if (typeof partition === 'object')
+    throw invalidRequest(
+      "the partition comes before the options, as in moveLeader('orders', 0, { to: 2 })",
+    );
   return `${checkName(topic, 'topic')}/${validatePartition(partition)}`;
 }

@@ -75,7 +75,7 @@ export function describeRecords(records: readonly TopicRecord[]): string {
   const quote = (text: string | null) => JSON.stringify(text && truncate(text, 80));
   const shown = records
     .slice(0, 5)
-    .map(({ key, value }) => `${key === null ? '' : `${quote(key)} => `}${quote(value)}`);
+    .map(({ key, value }) => `${quote(value)}${key === null ? '' : ` with key ${quote(key)}`}`);
   return listSome(Object.assign(shown, { length: records.length }));
 }
 

@@ -82,6 +82,12 @@ export class Waits {
     this.#pending.clear();
   }
 
+  /** Ends the waits of a cluster that could not start. They are not a test's, so they give no warning. */
+  abandon(): void {
+    for (const wait of this.#pending) wait.reason = 'the cluster did not start';
+    this.#pending.clear();
+  }
+
   close(): void {
     this.#isClosed = true;
     this.cancelAll('the cluster was closed');

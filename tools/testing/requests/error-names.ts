@@ -56,6 +56,14 @@ const equivalents: Partial<Record<KafkaErrorName, ErrorCode>> = {
   INVALID_RECORD_STATE: 'RECORD_NOT_ACQUIRED',
 };
 
+/** Names that Kafka has since changed, and that kafkajs still prints. */
+const formerNames = new Map<unknown, KafkaErrorName>([
+  ['NOT_LEADER_FOR_PARTITION', 'NOT_LEADER_OR_FOLLOWER'],
+  ['GROUP_LOAD_IN_PROGRESS', 'COORDINATOR_LOAD_IN_PROGRESS'],
+  ['GROUP_COORDINATOR_NOT_AVAILABLE', 'COORDINATOR_NOT_AVAILABLE'],
+  ['NOT_COORDINATOR_FOR_GROUP', 'NOT_COORDINATOR'],
+]);
+
 export function chooseError(name: ErrorName): ChosenError {
   const kafkaNames = Object.keys(kafkaErrors).filter((each) => each !== 'NONE');
   const isKafkaName = kafkaNames.includes(name);
@@ -69,7 +77,7 @@ export function chooseError(name: ErrorName): ChosenError {
 
 function unknownError(name: unknown, kafkaNames: readonly string[]): HighwaterError {
   const codes = Object.keys(errorTable).filter((code) => !kafkaNames.includes(code));
-  const nearest = nearestWord(String(name), [...kafkaNames, ...codes]);
+  const nearest = formerNames.get(name) ?? nearestWord(String(name), [...kafkaNames, ...codes]);
   return invalidRequest(
     `unknown error ${formatValue(name)}${nearest === undefined ? '' : `; did you mean ${nearest}?`}\nKafka's errors: ${kafkaNames.toSorted().join(', ')}\nHighwater's other errors: ${codes.sort().join(', ')}`,
   );
