@@ -70,10 +70,15 @@ describe('the installed package', () => {
     });
   });
 
-  it('has types for ES modules and CommonJS, which need no other package', async () => {
-    const program = `import { startCluster } from 'highwater-testing';
-    void startCluster({ topics: [{ name: 'a', config: { 'retention.ms': '1d' } }] }).then(({ faults }) =>
-      faults.fail({ request: 'Produce', error: 'NOT_AN_ERROR' }));`;
+  it('has types for ES modules and CommonJS, in which an unknown name is an error', async () => {
+    const program = `import { type Cluster, startCluster } from 'highwater-testing';
+    declare const cluster: Cluster;
+    void startCluster({ topics: [{ name: 'a', config: { 'retention.ms': '1d' } }] });
+    void startCluster({ wrongOption: 1 });
+    void startCluster({ settings: { wrongSetting: 1 } });
+    void startCluster({ topicDefaults: { wrongDefault: 1 } });
+    cluster.faults.hold({ request: 'wrongRequest' });
+    cluster.faults.fail({ request: 'Produce', error: 'wrongError' });`;
     const files = ['typed.mts', 'typed.cts'];
     for (const file of files) writeFileSync(join(empty, file), program);
     const flags = [
@@ -87,8 +92,9 @@ describe('the installed package', () => {
       packagePath('node_modules/@types'),
     ];
     const { out } = await runIn(empty, packagePath('node_modules/.bin/tsc'), [...files, ...flags]);
+    const names = program.match(/wrong\w+/g) ?? [];
     expect(out.match(/^.*error TS.*$/gm)).toEqual(
-      files.map(() => expect.stringContaining('NOT_AN_ERROR') as string),
+      files.flatMap(() => names.map((name) => expect.stringContaining(name) as string)),
     );
   });
 

@@ -284,27 +284,22 @@ describe('the ports of a cluster', () => {
 });
 
 describe('wrong options', () => {
-  it('are refused with the valid choices, and are type errors', async () => {
-    // @ts-expect-error
-    await expect(startCluster({ topic: 'a' })).rejects.toThrow(
+  it('are refused with the valid choices', async () => {
+    await expect(startCluster({ topic: 'a' } as never)).rejects.toThrow(
       'unknown option "topic": expected one of nodes, topics, ',
     );
-    // @ts-expect-error
-    await expect(startCluster({ autoCreateTopics: true })).rejects.toThrow(
+    await expect(startCluster({ autoCreateTopics: true } as never)).rejects.toThrow(
       'expected one of like-kafka, at-once, off',
     );
-    // @ts-expect-error
-    await expect(startCluster({ topics: [{ name: 'a', numPartitions: 2 }] })).rejects.toThrow(
-      'expected one of name, partitions, ',
-    );
-    // @ts-expect-error
-    await expect(startCluster({ settings: { 'sesion-ms': 1 } })).rejects.toThrow(
+    await expect(
+      startCluster({ topics: [{ name: 'a', numPartitions: 2 }] } as never),
+    ).rejects.toThrow('expected one of name, partitions, ');
+    await expect(startCluster({ settings: { 'sesion-ms': 1 } } as never)).rejects.toThrow(
       'did you mean session-ms',
     );
-    // @ts-expect-error
-    await expect(startCluster({ nodes: 1, topicDefaults: { 'num.partition': 2 } })).rejects.toThrow(
-      'num.partitions',
-    );
+    await expect(
+      startCluster({ nodes: 1, topicDefaults: { 'num.partition': 2 } } as never),
+    ).rejects.toThrow('num.partitions');
   });
 
   it('give no warning about the steps that were under way', async () => {

@@ -278,22 +278,18 @@ describe("the other requests of Highwater's client", () => {
 });
 
 describe('a fault that is described wrongly', () => {
-  it('is refused with the valid choices, and is a type error', () => {
+  it('is refused with the valid choices', () => {
     const { faults } = cluster;
-    // @ts-expect-error
-    expect(() => faults.hold({ request: 'produce' })).toThrow(
+    expect(() => faults.hold({ request: 'produce' } as never)).toThrow(
       /request "produce": expected one of Produce, Fetch, /,
     );
-    // @ts-expect-error
-    expect(() => faults.hold({ request: 'Produce', topics: ['a'] })).toThrow(
+    expect(() => faults.hold({ request: 'Produce', topics: ['a'] } as never)).toThrow(
       /unknown option "topics": expected one of request, topic, /,
     );
-    // @ts-expect-error
-    expect(() => faults.fail({ request: 'Produce', error: 'NOT_ENOUGH_REPLICA' })).toThrow(
+    expect(() => faults.fail({ request: 'Produce', error: 'NOT_ENOUGH_REPLICA' } as never)).toThrow(
       /did you mean NOT_ENOUGH_REPLICAS\?.*REQUEST_TIMED_OUT.*LEASE_LOST/s,
     );
-    // @ts-expect-error
-    expect(() => faults.fail({ request: 'Produce' })).toThrow('unknown error undefined');
+    expect(() => faults.fail({ request: 'Produce' } as never)).toThrow('unknown error undefined');
   });
 
   it('is refused if it could never fire', () => {
