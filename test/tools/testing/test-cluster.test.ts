@@ -218,6 +218,25 @@ describe('the faults of a machine', () => {
     expect(await valuesOf(cluster, 'orders')).toEqual(['book']);
   });
 
+  it('a new leader is not read before it knows which records are committed', {
+    tags: 'slow',
+  }, async () => {
+    await using cluster = await startCluster({ topics: [{ name: 'orders', records: ['book'] }] });
+    const nodes = [1, 2, 3];
+    await Promise.all(nodes.map((node) => cluster.kill(node)));
+    for (const [from, to] of [
+      [1, 2],
+      [1, 3],
+      [2, 1],
+      [2, 3],
+      [3, 1],
+      [3, 2],
+    ] as const)
+      cluster.network.delayReplication(from, to, 2_000);
+    await Promise.all(nodes.map((node) => cluster.restart(node)));
+    expect(await cluster.read('orders', { timeoutMs: '1m' })).toMatchObject([{ value: 'book' }]);
+  });
+
   it('a wiped single node starts empty, and a reset gives it its topics again', async () => {
     await using cluster = await startCluster({
       nodes: 1,

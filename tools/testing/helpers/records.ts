@@ -143,7 +143,11 @@ export function readPartition(
         throw new NotYet(`${target.topic}/${partition} has no offset ${next}`);
       if (page?.failure !== undefined) throw failureToError(page.failure);
       for (const record of page?.records ?? []) records.push(toTopicRecord(partition, record));
-      if (page === undefined || page.nextOffset <= next) return { records, next };
+      if (page?.caughtUp === true) return { records, next: page.nextOffset };
+      if (page === undefined || page.nextOffset <= next)
+        throw new NotYet(
+          `the new leader of ${target.topic}/${partition} does not know its high watermark yet`,
+        );
       next = page.nextOffset;
     }
   });
