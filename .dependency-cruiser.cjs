@@ -61,7 +61,7 @@ const clientOrder = [
   ['connection'],
   ['typed', 'tracing.ts'],
   ['records'],
-  ['client-log.ts', 'closing.ts', 'session.ts', 'stats.ts'],
+  ['client-log.ts', 'closing.ts', 'handler-scope.ts', 'session.ts', 'stats.ts'],
   ['errors.ts', 'json.ts', 'validation.ts', 'waiting.ts'],
 ];
 

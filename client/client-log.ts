@@ -77,7 +77,7 @@ export class ClientLog {
   warnUnfinishedClose(subject: string): void {
     this.warn(
       'HIGHWATER_CLOSE_TIMED_OUT',
-      `${subject} closed before its handlers had finished; their records will be delivered again. Inside a handler, call close() without await, or it waits for that handler. To wait longer, raise closeTimeoutMs.`,
+      `${subject} closed before its handlers had finished; their records will be delivered again. To wait longer, raise closeTimeoutMs.`,
     );
   }
 

@@ -10,7 +10,7 @@ import type { RpcConnector } from '../proto/runtime/rpc.ts';
 import { type Admin, createAdmin } from './admin/admin.ts';
 import { GroupAdmin } from './admin/group-admin.ts';
 import { TransactionAdmin } from './admin/transaction-admin.ts';
-import { ClientLog, type ClientLogger } from './client-log.ts';
+import { ClientLog, type ClientLogger, describeCause, stallMs } from './client-log.ts';
 import { type Closeable, type CloseOptions, CloseStages } from './closing.ts';
 import { connectError } from './connect-errors.ts';
 import { type ClientRuntime, ConnectionPool } from './connection/connection-pool.ts';
@@ -31,6 +31,7 @@ import { ListOffsetsBatcher } from './context/list-offsets-batcher.ts';
 import { type EnsureOptions, type EnsureResult, ensure } from './definitions/ensure.ts';
 import { JobQueue } from './definitions/job-queue.ts';
 import { isQueue, type Queue } from './definitions/queue.ts';
+import { closeWithoutDeadlock } from './handler-scope.ts';
 import type { Lock } from './lock/lock.ts';
 import { LockAdmin, type LockHolder } from './lock/lock-admin.ts';
 import { LockManager, type LockOptions } from './lock/lock-manager.ts';
@@ -73,6 +74,8 @@ export interface ClientOptions extends CredentialOptions {
 }
 
 const defaultConnectTimeoutMs = 10_000;
+/** How long connecting may take before a warning. */
+const slowConnectMs = 3_000;
 /**
  * How long to look for an up-to-date broker after a stale one responded. Long enough to get past
  * two unresponsive brokers.
@@ -118,7 +121,16 @@ export class Client implements AsyncDisposable {
       credentials.attachTo(this.#monitorReachability(runtime, log)),
       clientId === undefined ? {} : { 'highwater-client': clientId },
     );
-    const metadata = new MetadataWatcher({ runtime, channels, brokers: options.brokers });
+    const metadata = new MetadataWatcher({
+      runtime,
+      channels,
+      brokers: options.brokers,
+      onFailing: (err, forMs) => {
+        if (forMs < stallMs || metadata.view.brokers.size === 0) return;
+        const message = `The client has lost its connection to the cluster, and keeps trying: ${describeCause(err)}`;
+        log.warnPeriodically('HIGHWATER_CONNECTION_STALLED', message, { err });
+      },
+    });
     const calls = new AdminCalls(runtime, channels, metadata, log);
     const offsets = new ListOffsetsBatcher(channels, runtime);
     const session = new Session();
@@ -147,18 +159,22 @@ export class Client implements AsyncDisposable {
    * @internal
    */
   async connected(options: InMs<ClientOptions>): Promise<void> {
-    const { runtime, metadata } = this.#context;
+    const { runtime, metadata, log } = this.#context;
     const { signal, connectTimeoutMs = defaultConnectTimeoutMs } = options;
     const deadlineMs = runtime.clock.now() + connectTimeoutMs;
     const isConnected = (): boolean => metadata.view.brokers.size > 0;
     // One denial is not final: each broker loads its own tokens, so another may know this one.
     const isSettled = (): boolean => isConnected() || metadata.firstDenial?.isUnanimous === true;
-    await metadata.waitFor(isSettled, deadlineMs, signal);
-    if (!isConnected()) {
-      const { hasCertificate = false } = runtime;
-      const brokers = options.brokers.join(', ');
-      throw connectError(metadata, { brokers, connectTimeoutMs, hasCertificate });
+    const { hasCertificate = false } = runtime;
+    const attempt = { brokers: options.brokers.join(', '), hasCertificate };
+    const warnAtMs = runtime.clock.now() + slowConnectMs;
+    if (warnAtMs < deadlineMs && !(await metadata.waitFor(isSettled, warnAtMs, signal))) {
+      const err = connectError(metadata, { ...attempt, connectTimeoutMs: slowConnectMs });
+      const message = `The client is still connecting, and gives up after connectTimeoutMs (${connectTimeoutMs}): ${describeCause(err)}`;
+      log.warn('HIGHWATER_CONNECTION_STALLED', message, { err });
     }
+    await metadata.waitFor(isSettled, deadlineMs, signal);
+    if (!isConnected()) throw connectError(metadata, { ...attempt, connectTimeoutMs });
     // With stale metadata, keys could be partitioned by an outdated partition count.
     const searchEndMs = Math.min(
       deadlineMs,
@@ -347,7 +363,8 @@ export class Client implements AsyncDisposable {
    * resolves within `timeoutMs`, even during an outage. Running handlers get four fifths of that time,
    * and pending sends most of the rest.
    *
-   * The default of 25 seconds grows to fit any longer `closeTimeoutMs` that you have set.
+   * The default of 25 seconds grows to fit any longer `closeTimeoutMs` that you have set. Awaited
+   * inside a handler, it only starts the close, which ends after that handler.
    */
   close(options: CloseOptions = {}): Promise<void> {
     this.#context.runtime.checkTimers?.();
@@ -358,8 +375,11 @@ export class Client implements AsyncDisposable {
           'close the client after transaction() has resolved',
         );
     this.#closeStages.limit(options);
-    this.#closing ??= this.#close();
-    return this.#closing;
+    return closeWithoutDeadlock(
+      this.#context.runtime.clock,
+      (owner) => this.#resources.has(owner as Closeable),
+      () => (this.#closing ??= this.#close()),
+    );
   }
 
   /** Calls {@link close}, for `await using`. */

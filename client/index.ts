@@ -34,7 +34,13 @@ export type {
   TopicSettingName,
   TopicSettingValue,
 } from '../proto/model/settings/topic-settings.ts';
-export type { ByteSize, Duration, QuantityFor } from '../proto/model/settings/units.ts';
+export type {
+  ByteSize,
+  Duration,
+  QuantityFor,
+  TemporalDuration,
+  Time,
+} from '../proto/model/settings/units.ts';
 export type { BatchHeader } from '../proto/records/batch-header.ts';
 export type { CompressionId, CompressionName } from '../proto/records/compression-id.ts';
 export type { RecordCursor, RecordHeader } from '../proto/records/record-cursor.ts';

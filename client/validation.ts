@@ -4,13 +4,21 @@
  */
 
 import { inspect } from 'node:util';
+import { isDate } from 'node:util/types';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { type NodeId, nodeId, type PartitionNumber, partitionNumber } from '../proto/model/ids.ts';
 import { limits } from '../proto/model/limits/limits.ts';
 import { parseHostPort } from '../proto/model/network/host-port.ts';
 import { type Offset, offset } from '../proto/model/offset.ts';
 import { nearestWord } from '../proto/model/primitives/nearest-word.ts';
-import { type Duration, parseQuantity, units } from '../proto/model/settings/units.ts';
+import {
+  type Duration,
+  parseQuantity,
+  type TemporalDuration,
+  type Time,
+  temporalMs,
+  units,
+} from '../proto/model/settings/units.ts';
 
 const maxPreviewLength = 100;
 
@@ -172,27 +180,45 @@ export function isHostPort(address: string): boolean {
   return (/^[^\s/,;:]+$/.test(host) || isIpv6) && port > 0;
 }
 
-/** Converts a text such as `'7d'` to milliseconds. Anything else is left for the caller to validate. */
+/** Converts a `Temporal.Duration` or a text such as `'7d'` to milliseconds. Anything else is left for the caller to validate. */
 export function toMs(value: Duration, label: string): number;
 export function toMs(value: Duration | undefined, label: string): number | undefined;
 export function toMs(value: Duration | undefined, label: string): number | undefined {
-  if (typeof value !== 'string') return value;
-  const ms = parseQuantity(value, 'ms');
+  if (!needsConversion(value)) return value;
+  const isText = typeof value === 'string';
+  const ms = isText ? parseQuantity(value, 'ms') : temporalMs(value);
   if (ms !== undefined) return ms;
-  throw invalidRequest(`${label} ${formatValue(value)}: expected a number of ${units.ms.expected}`);
+  const expected = isText
+    ? `a number of ${units.ms.expected}`
+    : "milliseconds, a text such as '30s', or a Temporal.Duration without months or years";
+  throw invalidRequest(`${label} ${formatValue(value)}: expected ${expected}`);
+}
+
+function needsConversion(value: unknown): value is string | object {
+  return typeof value === 'string' || (typeof value === 'object' && value !== null);
+}
+
+/** Converts a date or an instant to milliseconds since the Unix epoch. Anything else is left for the caller to validate. */
+export function toEpochMs(time: Time, label: string): number {
+  if (typeof time !== 'object' || time === null) return time;
+  const ms: unknown = isDate(time) ? time.getTime() : time.epochMilliseconds;
+  if (Number.isFinite(ms)) return ms as number;
+  throw invalidRequest(
+    `${label} ${formatValue(time)}: expected a Date, a Temporal.Instant, a Temporal.ZonedDateTime or milliseconds since the Unix epoch`,
+  );
 }
 
 /** Options whose durations are all numbers. */
 export type InMs<Options> = {
   [Name in keyof Options]: Name extends `${string}Ms`
-    ? Exclude<Options[Name], string>
+    ? Exclude<Options[Name], string | TemporalDuration>
     : Options[Name];
 };
 
 /** Applies `toMs` to every option whose name ends in `Ms`. */
 export function withDurations<Options extends object>(options: Options): InMs<Options> {
   const converted = Object.entries(options)
-    .filter(([name, value]) => name.endsWith('Ms') && typeof value === 'string')
+    .filter(([name, value]) => name.endsWith('Ms') && needsConversion(value))
     .map(([name, value]) => [name, toMs(value as Duration, name)] as const);
   return (
     converted.length === 0 ? options : { ...options, ...Object.fromEntries(converted) }

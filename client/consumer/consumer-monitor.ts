@@ -4,6 +4,7 @@ import { nearestWord } from '../../proto/model/primitives/nearest-word.ts';
 import type { LogFields } from '../../proto/runtime/logger.ts';
 import { describeCause, stallMs, type WarningCode } from '../client-log.ts';
 import type { ClientContext } from '../context/client-context.ts';
+import { describeError } from '../errors.ts';
 import type { ConsumerEvent, ConsumerSettings } from './consumer-options.ts';
 import type { GroupMembership } from './group-membership.ts';
 
@@ -79,16 +80,25 @@ export class ConsumerMonitor {
           { topic, partition, elapsedMs },
         );
       }
-      case 'dead-letter': {
-        const { topic, partition, offset, error } = event;
-        return this.#info('sent a record to the dead-letter topic', {
-          topic,
-          partition,
-          offset: Number(offset),
-          err: error,
-        });
-      }
+      case 'dead-letter':
+        return this.#onDeadLetter(event);
     }
+  }
+
+  /** The warning is limited, so each record also gets a line of its own. */
+  #onDeadLetter({
+    topic,
+    partition,
+    offset,
+    error,
+  }: ConsumerEvent & { kind: 'dead-letter' }): void {
+    const fields = { topic, partition, offset: Number(offset), err: error };
+    this.#info('sent a record to the dead-letter topic', fields);
+    this.#warn(
+      'HIGHWATER_DEAD_LETTER',
+      `sent offset ${offset} of ${topic}/${partition} to the dead-letter topic: ${describeError(error)}`,
+      fields,
+    );
   }
 
   #checkTopics(): void {

@@ -45,7 +45,7 @@ export interface ConsumerOptions<T extends string | Topic = string> {
   /**
    * Where to start in a partition that has no committed offset. Partitions created after the group
    * began reading always start at the beginning.
-   * @defaultValue 'latest'
+   * @defaultValue 'latest', with a warning if that skips records
    */
   readonly from?: 'earliest' | 'latest';
   /**
@@ -154,6 +154,8 @@ export type ConsumerEvent =
 /** The options with defaults applied. */
 export interface ConsumerSettings
   extends Required<Omit<InMs<ConsumerOptions>, 'signal' | 'rack' | 'onEvent' | 'onInvalid'>> {
+  /** Whether the application chose `from`. */
+  readonly hasOwnStart: boolean;
   readonly rack: string | undefined;
   readonly signal: AbortSignal | undefined;
   readonly onEvent: (event: ConsumerEvent) => unknown;
@@ -207,6 +209,7 @@ export function consumerSettings(given: ConsumerOptions<string | Topic>): Consum
     topics,
     topicPattern,
     from: validateChoice(options.from ?? 'latest', ['earliest', 'latest'], 'from'),
+    hasOwnStart: options.from !== undefined,
     autoCommit: options.autoCommit ?? false,
     autoCommitIntervalMs: positive(options.autoCommitIntervalMs, 1_000, 'autoCommitIntervalMs'),
     onOutOfRange: validateChoice(

@@ -7,6 +7,7 @@ import { abortError, listenForAbort } from '../../proto/runtime/abort.ts';
 import { CloseDeadline, type CloseOptions } from '../closing.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { rethrowAtCaller } from '../errors.ts';
+import { callHandler, closeWithoutDeadlock } from '../handler-scope.ts';
 import type { Transaction } from '../producer/transaction.ts';
 import { ReadBatch, ReadRecord } from '../records/read-record.ts';
 import type { ConsumerStats } from '../stats.ts';
@@ -291,13 +292,16 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
    * Finishes pending and automatic commits, leaves the group and ends any loop or run. The wait is
    * limited by `closeTimeoutMs`.
    *
-   * It waits for the handlers of a run, so do not await it inside one. It does not wait for the
-   * body of a `for await` loop, so let the loop finish its record first.
+   * It waits for running handlers. Awaited inside one, it only starts the close, which ends after that
+   * handler. It does not wait for the body of a `for await` loop, so let the loop finish its record first.
    */
   close(options: CloseOptions = {}): Promise<void> {
     this.#closeDeadline.limit(options);
-    this.#closing ??= this.#close();
-    return this.#closing;
+    return closeWithoutDeadlock(
+      this.#context.runtime.clock,
+      (owner) => owner === this,
+      () => (this.#closing ??= this.#close()),
+    );
   }
 
   /** Calls {@link close}, for `await using`. */
@@ -331,7 +335,7 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
   }
 
   #wrap(handler: RecordHandler<Item>): RecordHandler {
-    const decoding = this.#decoder.wrapHandler(handler);
+    const decoding = this.#scoped(this.#decoder.wrapHandler(handler));
     const { tracing } = this.#context.runtime;
     if (tracing === undefined) return decoding;
     const { group } = this.#pipeline.settings;
@@ -339,11 +343,15 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
   }
 
   #wrapBatches(handler: BatchHandler<Item>): BatchHandler {
-    const decoding = this.#decoder.wrapBatchHandler(handler);
+    const decoding = this.#scoped(this.#decoder.wrapBatchHandler(handler));
     const { tracing } = this.#context.runtime;
     if (tracing === undefined) return decoding;
     const { group } = this.#pipeline.settings;
     return (batch, signal) => tracing.processBatch(group, batch, () => decoding(batch, signal));
+  }
+
+  #scoped<Input>(handler: RecordHandler<Input>): RecordHandler<Input> {
+    return (input, signal) => callHandler(this, () => handler(input, signal));
   }
 
   #redeliver({ owned, tracker, offset, first }: Delivery<ReadRecord | ReadBatch>): void {

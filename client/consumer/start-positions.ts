@@ -9,6 +9,7 @@
 import type { OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionKey, partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import type { Offset } from '../../proto/model/offset.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import {
   fetchCommittedOffsets,
@@ -16,7 +17,7 @@ import {
 } from '../context/group-coordinator-client.ts';
 import type { ClusterView, TopicView } from '../metadata/cluster-view.ts';
 import type { EpochStart } from '../reader/core/read-epochs.ts';
-import { resolveStart, toReadPosition } from '../reader/offset-resolver.ts';
+import { type OffsetTarget, resolveStart, toReadPosition } from '../reader/offset-resolver.ts';
 import type { ReadPosition } from '../reader/partition-cursor.ts';
 import type { ConsumerSettings } from './consumer-options.ts';
 import {
@@ -144,12 +145,27 @@ async function openPartition(
       { ...target, isolation: settings.isolation },
       isNew ? 'earliest' : settings.from,
     ));
+  if (commit === undefined && !isNew && !settings.hasOwnStart)
+    void warnIfSkipping(settings.group, target, start.offset);
   return new OwnedPartition(topic, assigned.partition, assigned.generation, start, {
     initialPartitionCount: initialCount,
     committed: commit?.start.offset,
     epochStart: commit?.epochStart,
     finished: commit?.finished ?? '',
   });
+}
+
+/** Runs in the background, and stays silent if its lookup fails. */
+async function warnIfSkipping(group: string, target: OffsetTarget, start: Offset): Promise<void> {
+  if (start === 0) return;
+  const first = await resolveStart(target, 'earliest').catch(() => undefined);
+  if (first === undefined || first.offset >= start) return;
+  const { context, topic, partition } = target;
+  context.log.warnPeriodically(
+    'HIGHWATER_RECORDS_SKIPPED',
+    `Group "${group}" has no committed offset in ${topic.name}/${partition}, so it starts at the end and skips offsets ${first.offset} to ${start - 1}. To read them, reset the group with "highwater group reset". Set from to 'earliest' or 'latest' to choose where a new group starts.`,
+    { group, topic: topic.name, partition },
+  );
 }
 
 async function awaitTopicView(

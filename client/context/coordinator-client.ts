@@ -7,6 +7,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { BackoffPolicy } from '../../proto/runtime/backoff.ts';
 import { type FailedAttempts, retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
+import { stallMs } from '../client-log.ts';
 import { moreInformativeError, rethrowAtCaller, throwLookupError } from '../errors.ts';
 import { addressOf } from '../metadata/cluster-view.ts';
 import type { ClientContext } from './client-context.ts';
@@ -90,8 +91,9 @@ export class CoordinatorClient {
     partitions: number,
   ): Promise<{ readonly response: Response; readonly failed: FailedAttempts }> {
     const { clock, random } = this.#context.runtime;
-    const deadlineMs = clock.now() + timeoutMs;
-    const { channels } = this.#context;
+    const startedMs = clock.now();
+    const deadlineMs = startedMs + timeoutMs;
+    const { channels, log } = this.#context;
     const signal = this.#signal;
     let channel: RpcChannel | undefined;
     const attempt = async (failed: FailedAttempts) => {
@@ -117,7 +119,10 @@ export class CoordinatorClient {
       signal,
       backoff: ({ code }) => (busyCodes.has(code) ? busyBackoff(partitions) : backoff),
       preferError: moreInformativeError,
-      onRetry: (error) => channel && this.invalidate(channel, error),
+      onRetry: (error) => {
+        if (clock.now() - startedMs >= stallMs) log.warnStalledRequest(method.path, error);
+        if (channel !== undefined) this.invalidate(channel, error);
+      },
     }).catch(rethrowAtCaller);
   }
 

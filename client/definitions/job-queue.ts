@@ -1,6 +1,6 @@
 /** The two sides of a defined queue: adding jobs through a producer, and running them on a worker. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Duration } from '../../proto/model/settings/units.ts';
+import type { Duration, Time } from '../../proto/model/settings/units.ts';
 import type { RecordHeaders } from '../../proto/records/record-writer.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { CloseOptions } from '../closing.ts';
@@ -20,7 +20,7 @@ export type JobOptions<T extends Topic = Topic> = {
   /** How long the job waits, in milliseconds or as a text such as `'5m'`. */
   readonly delay?: Duration | undefined;
   /** The time until which the job waits, instead of a `delay`. */
-  readonly deliverAt?: Date | number | undefined;
+  readonly deliverAt?: Time | undefined;
   /** The headers of the job's record. */
   readonly headers?: RecordHeaders | undefined;
 } & (null extends InputOf<T['key']>

@@ -36,6 +36,8 @@ interface MetadataWatcherOptions {
   readonly channels: ConnectionPool;
   /** Bootstrap addresses. */
   readonly brokers: readonly string[];
+  /** Called after each failed attempt, with the time since the first of them. */
+  readonly onFailing?: (error: HighwaterError | undefined, forMs: number) => void;
 }
 
 interface Subscription {
@@ -55,6 +57,7 @@ export class MetadataWatcher {
   #responseTimer: Timer | undefined;
   #retryTimer: Timer | undefined;
   #failures = 0;
+  #firstFailureMs = 0;
   readonly #responseTimeout = new ResponseTimeout();
   readonly #stalePolicy = new StaleBrokerPolicy();
   #lastError: HighwaterError | undefined;
@@ -325,7 +328,9 @@ export class MetadataWatcher {
     this.#lastError = error;
     const isDenied = error !== undefined && isDenial(error);
     this.#refusedBy = isDenied || error?.code === 'OVERLOADED' ? subscription.address : undefined;
-    this.#failures++;
+    const nowMs = this.#options.runtime.clock.now();
+    if (this.#failures++ === 0) this.#firstFailureMs = nowMs;
+    this.#options.onFailing?.(error, nowMs - this.#firstFailureMs);
     // Try every broker once before backing off.
     const rounds = Math.floor(this.#failures / this.#rotation.addresses.length);
     const waitMs = rounds === 0 ? 0 : backoffDelayMs(this.#options.runtime.random, rounds, backoff);

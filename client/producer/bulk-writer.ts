@@ -1,8 +1,9 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type Lane, schedulerOf } from '../../proto/runtime/scheduler.ts';
+import type { ClientLog } from '../client-log.ts';
 import { estimateRecordBytes, type ProducerRecord } from '../records/producer-record.ts';
-import { isPending } from '../typed/codecs.ts';
+import { isPending } from '../typed/maybe-async.ts';
 import { encodeRecord, type RecordFor, type Topic, topicNameOf } from '../typed/topic.ts';
 import type { GroupWaiter } from './batch-waiters.ts';
 import type { BatchReceipt } from './receipt.ts';
@@ -17,6 +18,7 @@ export interface BulkSummary {
 
 interface BulkHost {
   readonly clock: Clock;
+  readonly log: ClientLog;
   /** Appends a record once it is encoded. Returns a promise if the next one must wait for memory. */
   append(
     topic: string,
@@ -89,7 +91,7 @@ export class BulkWriter implements AsyncDisposable {
    */
   write<T extends string | Topic = string>(record: RecordFor<T>): Promise<void> | undefined {
     if (this.#error !== undefined) throw this.#failure(this.#error);
-    const encoded = encodeRecord(record);
+    const encoded = encodeRecord(record, this.#host.log);
     const backpressure = this.#host.append(topicNameOf(record?.topic), encoded, this.#group);
     const micros = isPending(encoded)
       ? pendingMicros

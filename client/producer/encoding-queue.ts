@@ -5,7 +5,9 @@
  * Invariant: the sends to a topic reach the accumulator in the order of their calls.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Clock } from '../../proto/runtime/clock.ts';
+import type { Clock, Timer } from '../../proto/runtime/clock.ts';
+import { type ClientLog, stallMs } from '../client-log.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { estimateRecordBytes, type ProducerRecord } from '../records/producer-record.ts';
 import { raceAbort } from '../waiting.ts';
 import type { ProducerSettings } from './producer-options.ts';
@@ -27,6 +29,7 @@ const sendOverheadBytes = 1_024;
 
 export class EncodingQueue {
   readonly #clock: Clock;
+  readonly #log: ClientLog;
   readonly #settings: ProducerSettings;
   readonly #accumulator: RecordAccumulator;
   /** Resolves when the topic's latest send and all before it have left. */
@@ -43,8 +46,13 @@ export class EncodingQueue {
   #fullError: HighwaterError | undefined;
   #closeReason: HighwaterError | undefined;
 
-  constructor(clock: Clock, settings: ProducerSettings, accumulator: RecordAccumulator) {
-    this.#clock = clock;
+  constructor(
+    { runtime, log }: ClientContext,
+    settings: ProducerSettings,
+    accumulator: RecordAccumulator,
+  ) {
+    this.#clock = runtime.clock;
+    this.#log = log;
     this.#settings = settings;
     this.#accumulator = accumulator;
   }
@@ -105,7 +113,7 @@ export class EncodingQueue {
   }
 
   async #awaitTurn(
-    { bytes: knownBytes, records, signal }: EncodingSend,
+    { topics, bytes: knownBytes, records, signal }: EncodingSend,
     earlier: Promise<unknown>,
   ): Promise<readonly ProducerRecord[]> {
     const bytes = sendOverheadBytes + (knownBytes ?? this.#recordBytes);
@@ -125,7 +133,7 @@ export class EncodingQueue {
     Promise.all([encoded, earlier])
       .then(() => this.#accumulator.awaitCapacity())
       .then(() => resolve(encoded), fail);
-    const timer = this.#clock.after(this.#settings.deliveryTimeoutMs, () => fail(timeoutError()));
+    const timer = this.#startTimeout(topics, fail);
     this.#waiting.add(fail);
     this.#bytes += bytes;
     try {
@@ -136,6 +144,19 @@ export class EncodingQueue {
       this.#bytes -= bytes;
       if (this.hasCapacity) for (const resolve of this.#capacityWaiters.splice(0)) resolve();
     }
+  }
+
+  /** Warns after `stallMs`, and fails the send after its delivery timeout. */
+  #startTimeout([topic]: readonly string[], fail: (error: HighwaterError) => void): Timer {
+    const { deliveryTimeoutMs } = this.#settings;
+    const expireAfter = (ms: number) => this.#clock.after(ms, () => fail(timeoutError()));
+    if (deliveryTimeoutMs <= stallMs) return expireAfter(deliveryTimeoutMs);
+    let timer = this.#clock.after(stallMs, () => {
+      timer = expireAfter(deliveryTimeoutMs - stallMs);
+      const message = `A send to ${topic} is still waiting for an asynchronous codec or for buffer memory, and fails after deliveryTimeoutMs (${deliveryTimeoutMs}).`;
+      this.#log.warnPeriodically('HIGHWATER_SEND_STALLED', message, { topic });
+    });
+    return { cancel: () => timer.cancel() };
   }
 }
 

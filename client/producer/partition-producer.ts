@@ -17,7 +17,7 @@ import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
-import type { ProducerRecord } from '../records/producer-record.ts';
+import { type ProducerRecord, timestampOf } from '../records/producer-record.ts';
 import type { Session, SessionPosition } from '../session.ts';
 import type { ClientCounters } from '../stats.ts';
 import type { BatchWaiters, GroupWaiter, RecordWaiter } from './batch-waiters.ts';
@@ -360,9 +360,14 @@ export class OpenBatch extends BatchBuilder {
   }
 
   /** Appends a record, using `wallMs` if it has no timestamp. Returns false if it does not fit. */
-  tryAppend({ timestamp, key, value, headers }: ProducerRecord, wallMs: number): boolean {
+  tryAppend(record: ProducerRecord, wallMs: number): boolean {
     const before = this.bytesHeld;
-    const isTaken = this.append(timestamp ?? wallMs, key, value, headers);
+    const isTaken = this.append(
+      timestampOf(record) ?? wallMs,
+      record.key,
+      record.value,
+      record.headers,
+    );
     if (this.bytesHeld !== before) this.partition.recount(this.batch);
     return isTaken;
   }

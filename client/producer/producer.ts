@@ -22,7 +22,7 @@ import {
 } from '../records/producer-record.ts';
 import { Session } from '../session.ts';
 import type { Tracing } from '../tracing.ts';
-import { isPending } from '../typed/codecs.ts';
+import { isPending } from '../typed/maybe-async.ts';
 import { encodeRecord, type RecordFor, type Topic, topicNameOf } from '../typed/topic.ts';
 import { invalidRequest, validateList, validateOffset, validateOptions } from '../validation.ts';
 import { raceAbort, type StartedWork } from '../waiting.ts';
@@ -121,7 +121,7 @@ export class Producer implements AsyncDisposable {
       onAdded: (partition) => this.#sender.add(partition),
     });
     this.#accumulator = new RecordAccumulator(context, settings, topics, this.#sender);
-    this.#encoding = new EncodingQueue(runtime.clock, settings, this.#accumulator);
+    this.#encoding = new EncodingQueue(context, settings, this.#accumulator);
     this.#stopWatching = metadata.onChange(() => {
       topics.refresh();
       this.#sender.refresh();
@@ -150,7 +150,7 @@ export class Producer implements AsyncDisposable {
   ): Promise<Receipt> {
     try {
       this.#checkAccepting();
-      const encoded = encodeRecord(record);
+      const encoded = encodeRecord(record, this.#context.log);
       if (!isPending(encoded) && !this.#encoding.isBlocked(encoded))
         return this.#traceSend(encoded, options);
       // The options are checked now, and not only after the codec.
@@ -230,7 +230,7 @@ export class Producer implements AsyncDisposable {
   ): Promise<SentBatch> {
     this.#checkAccepting();
     validateList(records, 'sendBatch');
-    const encoded = records.map(encodeRecord);
+    const encoded = records.map((record) => encodeRecord(record, this.#context.log));
     const send = (all: readonly ProducerRecord[]): Promise<SentBatch> =>
       this.#tracing?.sendBatch(all, (traced) => this.#sendBatch(traced, options)) ??
       this.#sendBatch(all, options);
@@ -400,6 +400,7 @@ export class Producer implements AsyncDisposable {
       );
     return new BulkWriter({
       clock: this.#context.runtime.clock,
+      log: this.#context.log,
       append: (topic, record, group) => {
         this.#checkAccepting();
         if (!isPending(record) && !this.#encoding.isBlocked(record)) return append(record, group);

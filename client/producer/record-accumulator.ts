@@ -28,6 +28,7 @@ import {
   estimateRecordBytes,
   findRecordError,
   type ProducerRecord,
+  timestampOf,
   tooLargeError,
 } from '../records/producer-record.ts';
 import { invalidRequest } from '../validation.ts';
@@ -447,7 +448,7 @@ function canShareBatch(
 /** Whether a record may break its topic's rules. It then gets its own batch, so that it fails alone. */
 function mayBeRefused(record: ProducerRecord, settings: TopicSettings, wallMs: number): boolean {
   if (settings.compacts && isKeyless(record)) return true;
-  const { timestamp } = record;
+  const timestamp = timestampOf(record);
   const dueMs = dueMsOf(record);
   if (
     dueMs > wallMs &&

@@ -7,6 +7,7 @@ import { sleep } from '../../proto/runtime/sleep.ts';
 import { CloseDeadline, type CloseOptions } from '../closing.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { isRetriable, rethrowAtCaller } from '../errors.ts';
+import { callHandler, closeWithoutDeadlock } from '../handler-scope.ts';
 import { EventLoopGuard } from '../reader/event-loop-guard.ts';
 import type { ReadRecord } from '../records/read-record.ts';
 import { decodeRecord, Topic, topicNameOf } from '../typed/topic.ts';
@@ -191,12 +192,16 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
   /**
    * Takes no more jobs, waits for those in progress, and leaves the queue. Jobs that were not started
    * go back without losing an attempt. After `closeTimeoutMs`, the remaining jobs are aborted and
-   * retried. Do not await this in a handler, or in a loop that has unsettled jobs.
+   * retried. Awaited inside a handler, it only starts the close, which ends after that handler. In a
+   * loop, settle your jobs first.
    */
   close(options: CloseOptions = {}): Promise<void> {
     this.#closeDeadline.limit(options);
-    this.#closing ??= this.#close();
-    return this.#closing;
+    return closeWithoutDeadlock(
+      this.#context.runtime.clock,
+      (owner) => owner === this,
+      () => (this.#closing ??= this.#close()),
+    );
   }
 
   /** Calls {@link close}, for `await using`. */
@@ -274,7 +279,8 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
     const { runtime, queue, counters } = this.#context;
     const { record, attempt } = acquisition.received;
     const handle = async (): Promise<void> => {
-      await handler(await this.#decode(acquisition), acquisition.signal);
+      const job = await this.#decode(acquisition);
+      await callHandler(this, () => handler(job, acquisition.signal));
     };
     if (attempt > 1) counters.handlerRetries++;
     try {

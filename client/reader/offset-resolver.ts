@@ -13,7 +13,7 @@ import type { ClientContext } from '../context/client-context.ts';
 import { listOffsetsTimeoutMs, type OffsetLevel } from '../context/list-offsets-batcher.ts';
 import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { Session } from '../session.ts';
-import { validateCount, validateOffset, validatePartition } from '../validation.ts';
+import { toEpochMs, validateCount, validateOffset, validatePartition } from '../validation.ts';
 import type { ReadPosition, ReadRange } from './partition-cursor.ts';
 import { isRetriable, type ReadFailure, toError, withPartition } from './read-errors.ts';
 import type { Isolation, ReaderOptions, ReadStart } from './reader-options.ts';
@@ -32,7 +32,7 @@ const earliestSpec: OffsetSpec = { kind: 'earliest', value: true };
 const latestSpec: OffsetSpec = { kind: 'latest', value: true };
 
 /** The partition to query, and the limits of the lookup. */
-interface OffsetTarget {
+export interface OffsetTarget {
   readonly context: ClientContext;
   readonly topic: TopicView;
   readonly partition: PartitionNumber;
@@ -70,7 +70,7 @@ export async function resolveStart(target: OffsetTarget, from: ReadStart): Promi
     return { offset: at, epoch };
   }
   if ('timestamp' in from) {
-    const at = validateNonNegative(from.timestamp, 'timestamp');
+    const at = validateNonNegative(toEpochMs(from.timestamp, 'timestamp'), 'timestamp');
     // Query the end first, so that records written between the two queries are not skipped.
     const end = await fetchOffset(target, latestSpec);
     const found = await findOffset(target, { kind: 'timestamp', value: at });

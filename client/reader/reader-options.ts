@@ -1,5 +1,6 @@
 /** Reader options, with their defaults and validation. */
 
+import type { Time } from '../../proto/model/settings/units.ts';
 import { type Session, validateSession } from '../session.ts';
 import type { InvalidRecordListener } from '../typed/record-decoder.ts';
 import { type Topic, topicNameOf } from '../typed/topic.ts';
@@ -26,8 +27,8 @@ export type ReadStart =
       readonly leaderEpoch?: number;
     }
   | {
-      /** Start at the first record at or after this time, in milliseconds since the Unix epoch. */
-      readonly timestamp: number;
+      /** Start at the first record at or after this time. */
+      readonly timestamp: Time;
     }
   | {
       /** Start this many offsets before the end. */

@@ -1,8 +1,9 @@
 /** Records as users pass them, and their validation. */
 
-import { isDate, isUint8Array } from 'node:util/types';
+import { isUint8Array } from 'node:util/types';
 import { deliverAtHeader, parseDueMs } from '../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { Time } from '../../proto/model/settings/units.ts';
 import { describeSizeLimit } from '../../proto/records/produce-check.ts';
 import {
   headerPair,
@@ -10,7 +11,7 @@ import {
   type RecordBytes,
   type RecordHeaders,
 } from '../../proto/records/record-writer.ts';
-import { formatValue, invalidRequest } from '../validation.ts';
+import { formatValue, invalidRequest, toEpochMs } from '../validation.ts';
 
 /** A record to send. Strings are encoded as UTF-8. */
 export interface ProducerRecord {
@@ -38,16 +39,16 @@ export interface ProducerRecord {
    */
   readonly partition?: number;
   /**
-   * Milliseconds since the Unix epoch.
+   * The time of the record, which is stored in whole milliseconds.
    * @defaultValue the time of the call
    */
-  readonly timestamp?: number;
+  readonly timestamp?: Time;
   /**
-   * The earliest time at which a queue delivers the record, as a date or in milliseconds since the
-   * Unix epoch. Consumers, readers and queues without `delays` ignore it.
+   * The earliest time at which a queue delivers the record.
+   * Consumers, readers and queues without `delays` ignore it.
    * @defaultValue no delay
    */
-  readonly deliverAt?: Date | number;
+  readonly deliverAt?: Time;
 }
 
 type HeaderPair = readonly [name: string, value: RecordBytes];
@@ -101,7 +102,8 @@ export function findRecordError(record: ProducerRecord): HighwaterError | undefi
     return invalidRequest(
       `record: expected an object with a topic and a value, not ${String(record)}`,
     );
-  const { topic, key, value, headers, timestamp } = record;
+  const { topic, key, value, headers } = record;
+  const timestamp = timestampOf(record);
   if (typeof topic !== 'string')
     return invalidRequest(
       'record.topic: expected a topic name, a result of defineTopic, or the topic of a defined queue',
@@ -137,17 +139,30 @@ function unknownFieldError(name: string): HighwaterError {
   );
 }
 
-/** Moves `deliverAt` into its header. An invalid record is left for the producer to reject. */
-export function encodeDeliveryTime(record: ProducerRecord): ProducerRecord {
+/**
+ * Converts `timestamp` to a number, and moves `deliverAt` into its header. An invalid record is left for
+ * the producer to reject.
+ */
+export function encodeTimes(record: ProducerRecord): ProducerRecord {
+  if (typeof record?.timestamp !== 'object') return encodeDeliveryTime(record);
+  return encodeDeliveryTime({ ...record, timestamp: toEpochMs(record.timestamp, 'timestamp') });
+}
+
+function encodeDeliveryTime(record: ProducerRecord): ProducerRecord {
   if (record?.deliverAt === undefined || findRecordError(record) !== undefined) return record;
   const { deliverAt, headers = [], ...rest } = record;
-  const dueMs = isDate(deliverAt) ? deliverAt.getTime() : deliverAt;
+  const dueMs = toEpochMs(deliverAt, 'deliverAt');
   if (typeof dueMs !== 'number' || !(dueMs >= minDeliverAtMs && dueMs <= Number.MAX_SAFE_INTEGER))
     throw invalidRequest(
       `deliverAt ${formatValue(deliverAt)}: expected a Date or milliseconds since the Unix epoch, such as Date.now() + 5000`,
     );
   const others = headerPairs(headers).filter(([name]) => name !== deliverAtHeader);
   return { ...rest, headers: [...others, [deliverAtHeader, String(Math.ceil(dueMs))]] };
+}
+
+/** The timestamp of a record that has been through `encodeTimes`. */
+export function timestampOf(record: ProducerRecord): number | undefined {
+  return record.timestamp as number | undefined;
 }
 
 /** The due time in a valid record's headers, or 0. */

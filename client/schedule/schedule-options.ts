@@ -2,7 +2,9 @@
 
 import { defaultStateTopic } from '../../proto/model/settings/topic-settings.ts';
 import type { Duration } from '../../proto/model/settings/units.ts';
+import type { ClientLog } from '../client-log.ts';
 import { copyValidRecord, type ProducerRecord } from '../records/producer-record.ts';
+import { isPlainData } from '../typed/json-values.ts';
 import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
 import {
   formatValue,
@@ -48,7 +50,9 @@ export interface ScheduleSettings {
   readonly cron: string;
   readonly timeZone: string;
   readonly next: NextTime;
-  readonly record: ProducerRecord;
+  readonly topic: string;
+  /** Encodes an occurrence's record. Each gets its own, because a schema's defaults may differ each time. */
+  createRecord(log: ClientLog): ProducerRecord | Promise<ProducerRecord>;
   readonly catchUpMs: number;
   readonly ttlMs: number;
   readonly stateTopic: string;
@@ -98,10 +102,21 @@ export async function scheduleSettings<T extends string | Topic>(
     id: name + lockSuffix,
     cron,
     timeZone,
-    record,
+    topic: record.topic,
+    createRecord: recordFactory(record, options),
     catchUpMs,
     ttlMs: toMs(ttlMs, 'ttlMs'),
     stateTopic,
     next: await parseCron(cron, timeZone, nowMs),
   };
+}
+
+/** The caller may reuse its objects, so a key or value that cannot be copied is encoded only once. */
+function recordFactory(
+  first: ProducerRecord,
+  { topic, key, value }: Parameters<typeof encodeRecord>[0],
+): ScheduleSettings['createRecord'] {
+  if (!isPlainData({ key, value })) return () => first;
+  const copy = structuredClone({ key, value });
+  return (log) => encodeRecord({ ...first, topic, ...copy }, log);
 }

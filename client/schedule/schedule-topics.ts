@@ -18,14 +18,14 @@ const progressMark = { 'backup.progress': true } as const;
 export async function prepareTopics(
   context: ClientContext,
   admin: Admin,
-  { name: schedule, record, stateTopic }: ScheduleSettings,
+  { name: schedule, topic, stateTopic }: ScheduleSettings,
   signal: AbortSignal,
 ): Promise<void> {
   const settingsOf = (name: string) => {
-    const topic = context.metadata.view.topicsByName.get(name);
-    return topic && readTopicSettings(topic.config, topic.defaults);
+    const found = context.metadata.view.topicsByName.get(name);
+    return found && readTopicSettings(found.config, found.defaults);
   };
-  await awaitTopic(context, record.topic, { signal });
+  await awaitTopic(context, topic, { signal });
   if (settingsOf(stateTopic) === undefined) await createStateTopic(admin, stateTopic, signal);
   await awaitTopic(context, stateTopic, { signal });
   const state = settingsOf(stateTopic);
@@ -36,7 +36,7 @@ export async function prepareTopics(
     );
   if (!state?.compacts || holdsProgress(stateTopic, state)) return;
   await admin.alterTopic(stateTopic, progressMark, { signal }).catch((caught: unknown) => {
-    if (!settingsOf(record.topic)?.remoteStorage) return;
+    if (!settingsOf(topic)?.remoteStorage) return;
     context.log.warn(
       'HIGHWATER_SCHEDULE_NOT_BACKED_UP',
       `Schedule "${schedule}" may skip occurrences after a restore, until topic "${stateTopic}" has backup.progress=true. Setting that failed: ${describeCause(HighwaterError.from(caught))}`,

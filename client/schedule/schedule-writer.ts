@@ -105,11 +105,11 @@ export class ScheduleWriter {
   }
 
   async #commit(occurrences: readonly number[], position: SchedulePosition): Promise<void> {
-    const { name, stateTopic, cron, timeZone, record } = this.#settings;
+    const { name, stateTopic, cron, timeZone, topic } = this.#settings;
     const lastMs = occurrences.at(-1) ?? this.#lastMs;
-    const stored: ScheduleState = { ...position, lastMs, cron, timeZone, topic: record.topic };
+    const stored: ScheduleState = { ...position, lastMs, cron, timeZone, topic };
     const state = { topic: stateTopic, partition: 0, key: name, value: JSON.stringify(stored) };
-    const jobs = occurrences.map((timeMs) => this.#jobAt(timeMs));
+    const jobs = await Promise.all(occurrences.map((timeMs) => this.#jobAt(timeMs)));
     await this.#producer.runTransaction((transaction) =>
       transaction.sendBatch([...jobs, state], { guard: this.#lock }),
     );
@@ -117,8 +117,9 @@ export class ScheduleWriter {
     this.#lastMs = lastMs;
   }
 
-  #jobAt(timeMs: number): ProducerRecord {
-    const { name, record } = this.#settings;
+  async #jobAt(timeMs: number): Promise<ProducerRecord> {
+    const { name } = this.#settings;
+    const record = await this.#settings.createRecord(this.#context.log);
     return {
       ...record,
       headers: [

@@ -1,9 +1,16 @@
 /** The codec interface of typed topics, and the built-in codecs, which apply Standard Schemas. */
 
 import { isUtf8 } from 'node:buffer';
-import { isPromise } from 'node:util/types';
-import { invalidRequest, preview, rejectUnknownOptions, validateOptions } from '../validation.ts';
+import {
+  invalidRequest,
+  preview,
+  rejectUnknownOptions,
+  validateChoice,
+  validateOptions,
+} from '../validation.ts';
 import { checkJson, refusesDate, restoreDates } from './json-values.ts';
+import { andThen } from './maybe-async.ts';
+import { inputEncoder, outputEncoder, type TextEncoder, type TextFormat } from './schema-output.ts';
 import { type Issue, schemaError, unexpectedValue } from './value-errors.ts';
 
 /**
@@ -18,6 +25,12 @@ export interface Codec<Input = unknown, Output = Input> {
   decode(bytes: Buffer): Output | Promise<Output>;
   /** Null bypasses the codec, and stands for an absent key or value. Set by `codecs.nullable`. */
   readonly isNullable?: boolean;
+  /**
+   * Whether `encode` takes the second argument of a `TextEncoder`. Other codecs do not get it, because
+   * a function such as protobufjs's `encode` gives that argument a meaning of its own.
+   * @internal
+   */
+  readonly isBuiltIn?: boolean;
 }
 
 /** A validator that implements [Standard Schema](https://standardschema.dev), version 1. */
@@ -54,6 +67,13 @@ export interface SchemaOptions {
    * @defaultValue true
    */
   readonly validateOnSend?: boolean;
+  /**
+   * `output` stores what the schema produced, with its defaults and without the fields that it removed,
+   * provided that reading it gives the same value. `input` always stores the value that you pass, as a
+   * service that forwards unknown fields needs.
+   * @defaultValue 'output', unless `validateOnSend` is false
+   */
+  readonly store?: 'input' | 'output';
 }
 
 interface Validation {
@@ -68,19 +88,11 @@ export const codecs = {
     schema?: Schema<Input, Output>,
     options: SchemaOptions = {},
   ): Codec<Input, Output> {
-    const onSend = schemaForSends(schema, options, 'codecs.json');
+    const encode = encoderFor(jsonFormat, schema, options, 'codecs.json');
     return {
-      encode(value) {
-        const isSame = checkJson(value, schema !== undefined);
-        const text: string | undefined = JSON.stringify(value);
-        if (text === undefined) throw unexpectedValue('a JSON value', value);
-        if (onSend === undefined) return text;
-        // Validate what consumers will see, unless that is the value itself and it is valid.
-        const readBack = () => andThen(validateJson(onSend, JSON.parse(text)), () => text);
-        if (!isSame) return readBack();
-        return andThen(runSchema(onSend, value), ({ issues }) => (issues ? readBack() : text));
-      },
-      decode: (bytes) => validateJson(schema, parseJson(bytes)),
+      isBuiltIn: true,
+      encode,
+      decode: (bytes) => validateJson(schema, parseJson(parseText(bytes))),
     };
   },
 
@@ -89,14 +101,8 @@ export const codecs = {
     schema?: Schema<Input, Output>,
     options: SchemaOptions = {},
   ): Codec<NoInfer<Input>, NoInfer<Output>> {
-    const onSend = schemaForSends(schema, options, 'codecs.string');
-    return {
-      encode(value) {
-        if (typeof value !== 'string') throw unexpectedValue('a string', value);
-        return andThen(validate(onSend, value), () => value);
-      },
-      decode: (bytes) => validate(schema, parseText(bytes)),
-    };
+    const encode = encoderFor(stringFormat, schema, options, 'codecs.string');
+    return { isBuiltIn: true, encode, decode: (bytes) => validate(schema, parseText(bytes)) };
   },
 
   /** Bytes, unchanged. */
@@ -109,7 +115,8 @@ export const codecs = {
     const codec = toCodec(format, 'codecs.nullable');
     return {
       isNullable: true,
-      encode: (value) => codec.encode(value),
+      isBuiltIn: true,
+      encode: (value, onUnstable?: () => void) => encodeWith(codec, value, onUnstable),
       decode: (bytes) => codec.decode(bytes) as OutputOf<F>,
     };
   },
@@ -129,50 +136,105 @@ export function toCodec(format: Format, label: string): Codec {
  * partition as from an untyped producer.
  */
 export function toKeyCodec(format: Format, label: string): Codec {
-  const codec = toCodec(format, label);
-  if (!isSchema(format)) return codec;
-  const asText = codecs.string(format as Schema<string, unknown>);
+  if (!isSchema(format)) return toCodec(format, label);
+  const keys = keyFormat(format);
   return {
-    encode: (key) => (typeof key === 'string' ? asText.encode(key) : codec.encode(key)),
-    decode(bytes) {
-      const text = parseText(bytes);
-      return andThen(runSchema(format, text), (result) =>
-        result.issues && isJson(text) ? codec.decode(bytes) : unwrap(result, text),
-      );
-    },
+    isBuiltIn: true,
+    encode: outputEncoder(keys),
+    decode: (bytes) => keys.read(parseText(bytes)),
   };
 }
 
-/** Continues synchronously unless `value` is a promise, which saves a promise per record. */
-export function andThen<Value, Result>(
-  value: Value | Promise<Value>,
-  next: (value: Value) => Result | Promise<Result>,
-): Result | Promise<Result> {
-  return isPending(value) ? value.then(next) : next(value);
-}
-
-/** Works across realms, as under Jest. The native check is slow, so it comes last. */
-export function isPending<Value>(value: Value | Promise<Value>): value is Promise<Value> {
-  return typeof (value as Partial<Promise<Value>> | null)?.then === 'function' && isPromise(value);
+/** Encodes with any codec. See `TextEncoder` for `onUnstable`. */
+export function encodeWith(
+  codec: Codec,
+  value: unknown,
+  onUnstable: (() => void) | undefined,
+): ReturnType<Codec['encode']> {
+  if (codec.isBuiltIn !== true) return codec.encode(value);
+  return (codec.encode as TextEncoder)(value, onUnstable);
 }
 
 function isSchema(format: unknown): format is Schema {
   return typeof (format as Partial<Schema> | undefined)?.['~standard']?.validate === 'function';
 }
 
-/** Validates a codec's arguments, and returns the schema that `encode` must apply, if any. */
-function schemaForSends(
+/** Validates a codec's arguments, and returns its `encode`. */
+function encoderFor(
+  formatOf: (schema: Schema | undefined) => TextFormat,
   schema: Schema | undefined,
   options: SchemaOptions,
   label: string,
-): Schema | undefined {
+): TextEncoder {
   if (schema !== undefined && !isSchema(schema))
     throw invalidRequest(`${label} ${preview(schema)}: expected a Standard Schema`);
-  const { validateOnSend = true } = validateOptions(options, label);
-  rejectUnknownOptions(options, { validateOnSend }, label);
+  const { validateOnSend = true, store } = validateOptions(options, label);
+  rejectUnknownOptions(options, { validateOnSend, store }, label);
   if (typeof validateOnSend !== 'boolean')
     throw invalidRequest(`validateOnSend ${preview(validateOnSend)}: expected true or false`);
-  return validateOnSend ? schema : undefined;
+  if (store !== undefined) validateChoice(store, ['input', 'output'], 'store');
+  if (store === 'output' && !validateOnSend)
+    throw invalidRequest(`${label}: store "output" needs the schema; remove validateOnSend: false`);
+  const format = formatOf(schema);
+  if (schema === undefined || !validateOnSend) return (value) => format.write(value);
+  return store === 'input' ? inputEncoder(format) : outputEncoder(format);
+}
+
+function jsonFormat(schema: Schema | undefined): TextFormat {
+  const read = (text: string) => validateJson(schema, parseJson(text));
+  return {
+    read,
+    write(value) {
+      checkJson(value, schema !== undefined);
+      return stringify(value);
+    },
+    accept(value) {
+      const isSame = checkJson(value, schema !== undefined);
+      const text = stringify(value);
+      // Validate what consumers will see, unless that is the value itself and it is valid.
+      const readBack = () => andThen(read(text), (output) => ({ text, output }));
+      if (!isSame || schema === undefined) return readBack();
+      return andThen(runSchema(schema, value), ({ value: output, issues }) =>
+        issues ? readBack() : { text, output },
+      );
+    },
+  };
+}
+
+function stringFormat(schema: Schema | undefined): TextFormat {
+  const read = (text: string) => validate(schema, text);
+  const write = (value: unknown): string => {
+    if (typeof value !== 'string') throw unexpectedValue('a string', value);
+    return value;
+  };
+  return {
+    read,
+    write,
+    accept(value) {
+      const text = write(value);
+      return andThen(read(text), (output) => ({ text, output }));
+    },
+  };
+}
+
+/** Strings are text, and other keys JSON. */
+function keyFormat(schema: Schema): TextFormat {
+  const [asText, asJson] = [stringFormat(schema), jsonFormat(schema)];
+  const formatOf = (key: unknown) => (typeof key === 'string' ? asText : asJson);
+  return {
+    accept: (key) => formatOf(key).accept(key),
+    write: (key) => formatOf(key).write(key),
+    read: (text) =>
+      andThen(runSchema(schema, text), (result) =>
+        result.issues && isJson(text) ? asJson.read(text) : unwrap(result, text),
+      ),
+  };
+}
+
+function stringify(value: unknown): string {
+  const text: string | undefined = JSON.stringify(value);
+  if (text === undefined) throw unexpectedValue('a JSON value', value);
+  return text;
 }
 
 function parseText(bytes: Buffer): string {
@@ -181,8 +243,7 @@ function parseText(bytes: Buffer): string {
   return text;
 }
 
-function parseJson(bytes: Buffer): unknown {
-  const text = parseText(bytes);
+function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {

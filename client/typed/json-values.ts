@@ -40,6 +40,40 @@ export function checkJson(value: unknown, hasSchema: boolean, path: PropertyKey[
   return isSame;
 }
 
+/**
+ * Whether a value consists of primitives, dates, lists and plain objects. Anything else may have private
+ * state, which no comparison can see.
+ */
+export function isPlainData(value: unknown): boolean {
+  return isSameData(value, value);
+}
+
+/** Whether both values are plain data and equal. As in JSON, an undefined field is absent, and -0 is 0. */
+export function isSameData(left: unknown, right: unknown, depth = 0): boolean {
+  if (typeof left !== 'object' || left === null)
+    return left === right && typeof left !== 'function';
+  if (typeof right !== 'object' || right === null || depth > maxDepth) return false;
+  if (Array.isArray(left))
+    return (
+      Array.isArray(right) &&
+      left.length === right.length &&
+      left.every((item, index) => isSameData(item, right[index], depth + 1))
+    );
+  if (!isPlainObject(left) || !isPlainObject(right))
+    return isDate(left) && isDate(right) && left.getTime() === right.getTime();
+  for (const name in left)
+    if (!isSameData(left[name], fieldOf(right, name), depth + 1)) return false;
+  for (const name in right)
+    if (right[name] !== undefined && !Object.hasOwn(left, name)) return false;
+  return true;
+}
+
+/** Does not compare with `Object.prototype`, of which each realm has its own. */
+function isPlainObject(value: object): value is Fields {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
 /** Describes the loss of anything but a plain object, a list, a string, a boolean or a finite number. */
 function findLoss(value: unknown, hasSchema: boolean, isInList: boolean): string | undefined {
   if (typeof value === 'number') return `JSON would store ${value} as null; send a finite number`;

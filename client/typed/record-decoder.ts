@@ -6,7 +6,7 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ReadRecord } from '../records/read-record.ts';
 import { invalidRequest, preview } from '../validation.ts';
-import { andThen, isPending } from './codecs.ts';
+import { andThen, isPending } from './maybe-async.ts';
 import { decodeRecord, type Topic } from './topic.ts';
 
 /** Receives a record that does not match its topic definition. A returned promise is awaited. */

@@ -6,11 +6,8 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicConfig } from '../../proto/model/settings/topic-config.ts';
 import type { RecordHeader } from '../../proto/records/record-cursor.ts';
 import type { RecordBytes } from '../../proto/records/record-writer.ts';
-import {
-  copyValidRecord,
-  encodeDeliveryTime,
-  type ProducerRecord,
-} from '../records/producer-record.ts';
+import type { ClientLog } from '../client-log.ts';
+import { copyValidRecord, encodeTimes, type ProducerRecord } from '../records/producer-record.ts';
 import type { ReadRecord } from '../records/read-record.ts';
 import {
   invalidRequest,
@@ -20,17 +17,17 @@ import {
   validateOptions,
 } from '../validation.ts';
 import {
-  andThen,
   type Codec,
   codecs,
+  encodeWith,
   type Format,
   type InputOf,
-  isPending,
   type OutputOf,
   toCodec,
   toKeyCodec,
 } from './codecs.ts';
-import { revealValues, unexpectedValue } from './value-errors.ts';
+import { andThen, isPending, orElse } from './maybe-async.ts';
+import { isTemporary, revealValues, unexpectedValue } from './value-errors.ts';
 
 /** The size and settings of a topic. */
 export interface TopicOptions {
@@ -277,20 +274,23 @@ export function deadLetterNameOf(deadLetter: DeadLetterTopic): string {
  * Encodes typed keys and values, and `deliverAt`. Anything else is left for the producer to validate.
  * Returns a promise only if one of the codecs does.
  */
-export function encodeRecord(record: {
-  readonly topic: string | Topic;
-  readonly key?: unknown;
-  readonly value?: unknown;
-}): ProducerRecord | Promise<ProducerRecord> {
+export function encodeRecord(
+  record: {
+    readonly topic: string | Topic;
+    readonly key?: unknown;
+    readonly value?: unknown;
+  },
+  log?: ClientLog,
+): ProducerRecord | Promise<ProducerRecord> {
   const topic = record?.topic;
-  if (!isTopic(topic)) return encodeDeliveryTime(record as ProducerRecord);
-  const key = encodePart(topic, 'key', record.key ?? null);
-  const value = encodePart(topic, 'value', record.value);
+  if (!isTopic(topic)) return encodeTimes(record as ProducerRecord);
+  const key = encodePart(topic, 'key', record.key ?? null, log);
+  const value = encodePart(topic, 'value', record.value, log);
   if (!isPending(key) && !isPending(value))
-    return encodeDeliveryTime({ ...record, topic: topic.name, key, value });
+    return encodeTimes({ ...record, topic: topic.name, key, value });
   // The caller may reuse the record and its buffers before the codec has finished.
   const known = copyValidRecord(
-    encodeDeliveryTime({
+    encodeTimes({
       ...record,
       topic: topic.name,
       key: isPending(key) ? null : key,
@@ -313,17 +313,28 @@ function mayBeDropped<Value>(promise: Promise<Value>): Promise<Value> {
   return promise;
 }
 
-function encodePart(topic: Topic, part: Part, input: unknown): RecordBytes | Promise<RecordBytes> {
+function encodePart(
+  topic: Topic,
+  part: Part,
+  input: unknown,
+  log: ClientLog | undefined,
+): RecordBytes | Promise<RecordBytes> {
   const codec = topic[part];
   if (input === null && codec.isNullable === true) return null;
-  try {
-    const encoded = andThen(codec.encode(input), checkEncoded);
-    return isPending(encoded)
-      ? mayBeDropped(encoded.catch((cause: unknown) => throwUnencodable(topic, part, cause)))
-      : encoded;
-  } catch (cause) {
-    return throwUnencodable(topic, part, cause);
-  }
+  const onUnstable = log && (() => warnUnstable(log, topic.name, part));
+  const encoded = orElse(
+    () => andThen(encodeWith(codec, input, onUnstable), checkEncoded),
+    (cause) => throwUnencodable(topic, part, cause),
+  );
+  return isPending(encoded) ? mayBeDropped(encoded) : encoded;
+}
+
+function warnUnstable(log: ClientLog, topic: string, part: Part): void {
+  log.warn(
+    'HIGHWATER_SCHEMA_UNSTABLE',
+    `Each read of a ${part} of topic "${topic}" gives another result. Its schema computes something anew, such as a default, and has a transform that keeps the output from being stored. Set that field before you send, or move the transform out of the schema.`,
+    { topic },
+  );
 }
 
 function checkEncoded(encoded: unknown): RecordBytes {
@@ -340,11 +351,6 @@ function throwUnencodable({ name, showValuesInErrors }: Topic, part: Part, caugh
     cause,
     details: { topic: name, part },
   });
-}
-
-/** Whether a codec says that the record is not at fault. */
-function isTemporary(error: unknown): boolean {
-  return (error as { readonly retriable?: unknown } | undefined)?.retriable === true;
 }
 
 /** Returns a promise only if one of the codecs does. */

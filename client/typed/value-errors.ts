@@ -47,6 +47,11 @@ export function revealValues(error: unknown): unknown {
   return (Error.isError(error) ? revealing.get(error)?.() : undefined) ?? error;
 }
 
+/** Whether a codec or a schema says that the record is not at fault. */
+export function isTemporary(error: unknown): boolean {
+  return (error as { readonly retriable?: unknown } | undefined)?.retriable === true;
+}
+
 function issuesError(
   issues: readonly Issue[],
   label: (path: readonly PropertyKey[]) => string,

@@ -1,6 +1,7 @@
 import { pino } from 'pino';
 import { describe, expect, it } from 'vitest';
 import { openClient } from '../../client/client.ts';
+import { defineTopic } from '../../client/index.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import { startCluster } from '../sim/scenarios/setup.ts';
 import { ordersCluster } from './support/orders-cluster.ts';
@@ -24,13 +25,13 @@ async function setUp() {
   await run(hw.admin.createTopic({ name: 'orders', config: { 'min.insync.replicas': 2 } }));
   const warnings = () =>
     lines.flatMap(({ code, msg }) => (code === undefined ? [] : `${code}: ${msg}`));
-  return { time, cluster, hw, run, lines, warnings };
+  return { time, cluster, hw, run, lines, warnings, logger };
 }
 
 describe('client logging', () => {
   it('logs rebalances, and no warnings while healthy or idle', { tags: 'slow' }, async () => {
     const { time, hw, run, lines } = await setUp();
-    void hw.consumer({ group: 'g', topics: ['orders'] }).run(() => undefined);
+    void hw.consumer({ group: 'g', topics: ['orders'], from: 'earliest' }).run(() => undefined);
     await run(hw.producer().send({ topic: 'orders', value: 'v' }));
     await time.advance(10_000);
     expect(lines).toMatchObject([
@@ -58,7 +59,7 @@ describe('client logging', () => {
     await time.advance(2_000);
     for (const broker of cluster.brokers) broker.kill();
     await time.advance(8_000);
-    for (const name of ['FETCH', 'GROUP', 'REQUEST'])
+    for (const name of ['CONNECTION', 'FETCH', 'GROUP', 'REQUEST'])
       expect(warnings().join()).toContain(`${name}_STALLED`);
     expect(hw.stats()).toMatchObject({ isConnected: false, consumers: [{ isJoined: false }] });
   });
@@ -97,6 +98,79 @@ describe('client logging', () => {
     }
     expect(hw.stats().recordsHandled).toBeGreaterThan(3);
     expect(warnings()).toEqual([]);
+  });
+
+  it('warns while connecting takes seconds, and then connects', async () => {
+    const { time, cluster, hw, run, warnings, logger } = await setUp();
+    await run(hw.close());
+    for (const broker of cluster.brokers) broker.pause();
+    const connecting = openClient(cluster.clientRuntime('late'), {
+      brokers: cluster.addresses,
+      logger,
+    });
+    await time.advance(2_900);
+    expect(warnings()).toEqual([]);
+    await time.advance(200);
+    expect(warnings()).toEqual([
+      expect.stringMatching(
+        /CONNECTION_STALLED: .*connectTimeoutMs \(10000\): could not connect to/,
+      ),
+    ]);
+    for (const broker of cluster.brokers) broker.resume();
+    expect((await run(connecting)).stats().isConnected).toBe(true);
+  });
+
+  it('warns about a send that waits for its codec', async () => {
+    const { time, hw, warnings } = await setUp();
+    const value = { encode: () => new Promise<string>(() => undefined), decode: String };
+    hw.producer()
+      .send({ topic: defineTopic({ name: 'orders', value }), value: 'v' })
+      .catch(() => undefined);
+    await time.advance(6_000);
+    expect(warnings()).toEqual([expect.stringMatching(/SEND_STALLED.*orders.*asynchronous codec/)]);
+  });
+
+  it('warns about a transaction that waits for its coordinator', async () => {
+    const { time, cluster, hw, warnings } = await setUp();
+    hw.producer()
+      .transaction(async (tx) => {
+        await tx.send({ topic: 'orders', value: 'v' });
+        cluster.node(3)?.kill();
+      })
+      .catch(() => undefined);
+    await time.advance(16_000);
+    expect(warnings().join()).toMatch(/REQUEST_STALLED: The \S+EndTransaction request/);
+  });
+
+  it('warns once about dead letters, and logs each', async () => {
+    const { time, hw, run, lines, warnings } = await setUp();
+    await run(hw.ensure(['failed']));
+    await run(hw.producer().sendBatch([{ topic: 'orders' }, { topic: 'orders' }]));
+    void hw
+      .consumer({ group: 'g', topics: ['orders'], from: 'earliest' })
+      .run(() => Promise.reject(new Error('no stock')), { deadLetter: 'failed' });
+    await time.advance(3_000);
+    expect(warnings()).toEqual([
+      'HIGHWATER_DEAD_LETTER: A consumer in group "g" sent offset 0 of orders/0 to the dead-letter topic: Error: no stock',
+    ]);
+    expect(lines.filter(({ msg }) => msg.includes('sent a record to the dead'))).toHaveLength(2);
+  });
+
+  it('warns about a new group that skips records, unless it chose to', async () => {
+    const { time, hw, run, warnings } = await setUp();
+    const consume = async (group: string, options: { from?: 'latest' } = {}) => {
+      const consumer = hw.consumer({ group, topics: ['orders'], ...options });
+      await time.advance(3_000);
+      await run(consumer.close());
+    };
+    await consume('early');
+    await run(hw.producer().sendBatch([{ topic: 'orders' }, { topic: 'orders' }]));
+    await consume('early');
+    await consume('deliberate', { from: 'latest' });
+    await consume('late');
+    expect(warnings()).toEqual([
+      expect.stringMatching(/RECORDS_SKIPPED: Group "late" .* orders\/0.* skips offsets 0 to 1\./),
+    ]);
   });
 
   it('warns about a pattern that matches nothing', async () => {

@@ -4,7 +4,7 @@ import type { SettingName } from '../../broker/config/node-settings.ts';
 import type { AclSpec } from '../../client/admin/access-admin.ts';
 import type { TopicConfig, TopicDefaults } from '../../proto/model/settings/topic-config.ts';
 import type { BrokerDefaultName } from '../../proto/model/settings/topic-defaults.ts';
-import type { ByteSize } from '../../proto/model/settings/units.ts';
+import type { ByteSize, Time } from '../../proto/model/settings/units.ts';
 import type { WaitOptions } from './helpers/wait.ts';
 import type { Network, NetworkDescription } from './network.ts';
 import type { RequestFaults } from './requests/fault.ts';
@@ -90,8 +90,8 @@ export interface RecordSetup {
   readonly headers?: Readonly<Record<string, string | Uint8Array | null>>;
   /** @defaultValue the key's partition, as in Kafka, or without a key each partition in turn */
   readonly partition?: number;
-  /** Milliseconds since the Unix epoch. */
-  readonly timestamp?: number;
+  /** @defaultValue the time at which the record is written */
+  readonly timestamp?: Time;
 }
 
 /** An ACL that a cluster starts with. */

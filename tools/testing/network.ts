@@ -9,6 +9,7 @@ import {
   type ByteSize,
   type Duration,
   parseQuantity,
+  temporalMs,
   units,
 } from '../../proto/model/settings/units.ts';
 
@@ -324,10 +325,11 @@ function parseMsPerByte(bandwidth: Bandwidth): number {
   return 1_000 / bytesPerSecond;
 }
 
-function parseAmount(label: string, value: number | string, unit: BaseUnit = 'ms'): number {
-  const amount = typeof value === 'string' ? parseQuantity(value, unit) : value;
-  if (amount !== undefined && Number.isFinite(amount) && amount >= 0) return amount;
-  throw invalid(`${label} ${value}: expected ${units[unit].expected}`);
+function parseAmount(label: string, value: Duration | string, unit: BaseUnit = 'ms'): number {
+  const amount =
+    typeof value === 'string' ? parseQuantity(value, unit) : (temporalMs(value) ?? value);
+  if (typeof amount === 'number' && Number.isFinite(amount) && amount >= 0) return amount;
+  throw invalid(`${label} ${String(value)}: expected ${units[unit].expected}`);
 }
 
 function rejectUnknownKeys(label: string, value: object, known: readonly string[]): void {

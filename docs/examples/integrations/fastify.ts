@@ -20,10 +20,12 @@ async function ordersPlugin(app: FastifyInstance, { brokers }: { brokers: readon
     '/orders/:customer',
     async ({ params, body }, reply) => {
       try {
-        await producer.send({ topic: orders, key: params.customer, value: body });
+        const record = { topic: orders, key: params.customer, value: body };
+        await producer.send(record, { signal: AbortSignal.timeout(2_000) });
       } catch (error) {
-        if (!(error instanceof HighwaterError) || error.code !== 'SCHEMA_MISMATCH') throw error;
-        return reply.code(400).send({ error: error.message });
+        if (!(error instanceof HighwaterError)) throw error;
+        if (error.code === 'SCHEMA_MISMATCH') return reply.code(400).send({ error: error.message });
+        return reply.code(503).send({ outcome: error.outcome });
       }
       return reply.code(202).send();
     },

@@ -1,7 +1,24 @@
 /** Durations such as `7d` and sizes such as `1GB`. */
 
-/** Milliseconds, or a text such as `'30s'`, `'1h30m'` or `'7d'`. The units are ms, s, m, h, d and w. */
-export type Duration = number | `${number}${string}${'s' | 'm' | 'h' | 'd' | 'w'}`;
+/**
+ * Milliseconds, a `Temporal.Duration` without months or years, or a text such as `'30s'`, `'1h30m'` or
+ * `'7d'`. The units are ms, s, m, h, d and w.
+ */
+export type Duration =
+  number | TemporalDuration | `${number}${string}${'s' | 'm' | 'h' | 'd' | 'w'}`;
+
+/** A `Temporal.Duration`. It goes by shape, so that a polyfill fits and your project needs no types for `Temporal`. */
+export interface TemporalDuration {
+  /** Must be 0, because a year has no fixed length. */
+  readonly years: number;
+  /** Must be 0, because a month has no fixed length. */
+  readonly months: number;
+  /** Returns the length in one unit. */
+  total(options: { unit: 'milliseconds'; relativeTo: string }): number;
+}
+
+/** Milliseconds since the Unix epoch, a `Date`, a `Temporal.Instant` or a `Temporal.ZonedDateTime`. */
+export type Time = number | Date | { readonly epochMilliseconds: number };
 
 /** Bytes, or a text such as `'512KiB'` or `'1GB'`. */
 export type ByteSize = number | `${number}${string}B`;
@@ -45,6 +62,14 @@ export function parseQuantity(text: string, unit: BaseUnit): number | undefined 
   return length > 0 && length === text.length && Number.isSafeInteger(total) ? total : undefined;
 }
 
+/** Returns undefined unless the value is a `Temporal.Duration` of a fixed length. A day has 24 hours. */
+export function temporalMs(value: unknown): number | undefined {
+  const duration = value as Partial<TemporalDuration> | null | undefined;
+  if (typeof duration?.total !== 'function' || duration.years !== 0 || duration.months !== 0)
+    return undefined;
+  return Math.round(duration.total({ unit: 'milliseconds', relativeTo: '2000-01-01' }));
+}
+
 /** The forms with units that a setting accepts, going by its name. */
 export type QuantityFor<Name extends string> = Name extends `${string}.ms`
   ? Duration
@@ -54,7 +79,7 @@ export type QuantityFor<Name extends string> = Name extends `${string}.ms`
 
 /** Converts a setting to the text that brokers store. They refuse a value that has no valid unit. */
 export function encodeSetting(name: string, value: unknown): string {
-  const text = String(value);
   const unit = name.slice(name.lastIndexOf('.') + 1);
+  const text = String(unit === 'ms' ? (temporalMs(value) ?? value) : value);
   return unit === 'ms' || unit === 'bytes' ? String(parseQuantity(text, unit) ?? text) : text;
 }

@@ -74,12 +74,12 @@ describe("a call inside a transaction's callback", () => {
   });
 });
 
-it("a handler that awaits its consumer's close ends with a warning that names the fix", async () => {
+it('a close that gives up on a handler warns, and names the fix', async () => {
   const { cluster, hw } = await ordersCluster();
   await cluster.run(hw.producer().send(record('v')));
   const consumer = hw.consumer({ group: 'g', topics: ['orders'], from: 'earliest' });
-  await cluster.run(consumer.run(() => consumer.close()));
+  await cluster.run(consumer.run(() => consumer.close().then(() => new Promise(() => undefined))));
   expect(cluster.warnings).toEqual([
-    expect.stringMatching(/^HIGHWATER_CLOSE_TIMED_OUT: .*call close\(\) without await/),
+    expect.stringMatching(/^HIGHWATER_CLOSE_TIMED_OUT: .*raise closeTimeoutMs/),
   ]);
 });

@@ -1,3 +1,4 @@
+import { openClient } from '../../../client/client.ts';
 import type { QueueConfig } from '../../../client/index.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
@@ -50,6 +51,8 @@ export async function startQueue(
     describe,
     addresses: [...cluster.addresses],
     clientRuntime: () => cluster.clientRuntime(`cli${commands++}`),
+    connect: () =>
+      run(openClient(cluster.clientRuntime(`cli${commands++}`), { brokers: cluster.addresses })),
     clock: time.clock,
     pause: (ms: number) => sleep(time.clock, ms),
     send: (...values: string[]) =>

@@ -7,6 +7,12 @@ import { runIn } from '../../support/projects.ts';
 
 const folder = fileURLToPath(new URL('../../../docs/examples/', import.meta.url));
 
+/** These examples fail on purpose. */
+const expectedWarnings: Record<string, readonly string[]> = {
+  'once-in-a-database.ts': [1, 2, 3].map(() => 'HIGHWATER_HANDLER_FAILED'),
+  'bulk-insert.ts': ['HIGHWATER_DEAD_LETTER'],
+};
+
 it.each([
   [
     'singleton-worker.ts',
@@ -76,18 +82,31 @@ it.each([
       expect.stringMatching(/^node \d is a follower and served ann: blue$/),
     ],
   ],
+  [
+    'outbox.ts',
+    [
+      'the second pen was refused, and left no event',
+      'the relay crashed after its send',
+      'event 1: ann ordered pen',
+      'event 1: a repeat',
+      'event 2: ann ordered ink',
+    ],
+  ],
+  [
+    'server-sent-events.ts',
+    [
+      'event 1: "1:0"',
+      'two goals while the browser is offline',
+      'event 2: "1:1"',
+      'event 3: "2:1"',
+    ],
+  ],
   ['stock-grpc-client.ts', ['wrote offsets 0 to 1', 'fetched book, lamp; next offset 2']],
 ])('example %s prints the expected output', async (program, lines) => {
   const { code, out, err } = await run([program]);
-  // Each handler that crashes on purpose is reported with its offset.
-  const crashes = lines.filter(
-    (line) => typeof line === 'string' && line.includes('crashed after'),
-  );
-  const warnings = err
-    .split('\n')
-    .filter((line) => line !== '' && !line.includes('--trace-warnings'));
-  expect(warnings).toEqual(
-    crashes.map(() => expect.stringContaining('HIGHWATER_HANDLER_FAILED') as string),
+  expect(err.match(/HIGHWATER_\w+/g) ?? []).toEqual(expectedWarnings[program] ?? []);
+  expect(err.split('\n').filter((line) => !/^$|HIGHWATER_|--trace-warnings/.test(line))).toEqual(
+    [],
   );
   expect(out.trimEnd().split('\n')).toEqual(lines);
   expect(code).toBe(0);

@@ -212,8 +212,11 @@ export function parsePairs(args: readonly string[], label: string): [string, str
 export const positionGrammar =
   'earliest, latest, an offset, -N (N before the end), a time ago such as -1h, or a time such as 2026-01-31T12:00:00Z';
 
+/** A `ReadStart` whose time is a number. */
+export type Position = Exclude<ReadStart, { timestamp: unknown }> | { readonly timestamp: number };
+
 /** Returns a position in the log, or undefined if the option is not set. */
-export function positionOption(context: CommandContext, name: string): ReadStart | undefined {
+export function positionOption(context: CommandContext, name: string): Position | undefined {
   const text = context.option(name);
   if (text === undefined) return undefined;
   const position = parsePosition(text, commandClock(context).wall());
@@ -222,7 +225,7 @@ export function positionOption(context: CommandContext, name: string): ReadStart
 }
 
 /** Also accepts the explicit forms `last:COUNT`, `time:EPOCH_MS` and `time:ISO`. */
-export function parsePosition(text: string, nowMs: number): ReadStart | undefined {
+export function parsePosition(text: string, nowMs: number): Position | undefined {
   if (text === 'earliest' || text === 'latest') return text;
   if (/^\d{1,16}$/.test(text)) return { offset: BigInt(text) };
   const last = /^(?:-|last:)(\d{1,15})$/.exec(text)?.[1];

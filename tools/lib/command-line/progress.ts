@@ -125,6 +125,7 @@ export function warningLogger({ output }: CommandContext): ClientLogger {
     debug: ignore,
     info: ignore,
     warn({ code = '' }: { code?: string }, message) {
+      if (code === 'HIGHWATER_CONNECTION_STALLED') return;
       const isUnreported = /\[(CORRUPT_LOG|REMOTE_STORAGE_UNAVAILABLE|OVERLOADED)\]/.test(message);
       if (isUnreported || !/_(SEND|FETCH|REQUEST)_STALLED$/.test(code))
         output.note(`warning: ${message}`);

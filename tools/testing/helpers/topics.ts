@@ -2,7 +2,12 @@
 
 import { isUint8Array } from 'node:util/types';
 import { partitionForKey } from '../../../client/producer/core/partitioner.ts';
-import { findRecordError, headerPairs } from '../../../client/records/producer-record.ts';
+import {
+  encodeTimes,
+  findRecordError,
+  headerPairs,
+  timestampOf,
+} from '../../../client/records/producer-record.ts';
 import { isTopic } from '../../../client/typed/topic.ts';
 import {
   invalidRequest,
@@ -79,14 +84,15 @@ function planRecord(topic: string, record: RecordSetup): PlannedRecord {
     ['key', 'value', 'headers', 'partition', 'timestamp'],
     `a record of "${topic}"`,
   );
-  const error = findRecordError({ ...record, topic });
+  const encoded = encodeTimes({ ...record, topic });
+  const error = findRecordError(encoded);
   if (error !== undefined) throw error;
-  const { key, value, headers = {}, partition, timestamp } = record;
+  const { key, value, headers = {}, partition } = record;
   return {
     key: toBuffer(key),
     value: toBuffer(value),
     headers: headerPairs(headers).map(([name, bytes]) => ({ key: name, value: toBuffer(bytes) })),
-    timestamp,
+    timestamp: timestampOf(encoded),
     partition: partition === undefined ? undefined : validatePartition(partition),
   };
 }

@@ -53,8 +53,8 @@ export const AsyncResource = { bind: <Callback>(callback: Callback): Callback =>
 
 /** Every producer creates one, but only transactions use it. */
 export class AsyncLocalStorage {
-  readonly run = unsupported('A transaction callback');
-  readonly getStore = this.run;
+  readonly run = unsupported('A handler or a transaction callback');
+  readonly getStore = (): undefined => undefined;
 }
 
 export const gzipSync = unsupported('gzip');
