@@ -8,6 +8,7 @@ import { kafkaConnectOptions, kafkaOptions } from '../lib/command-line/kafka-con
 import { plural } from '../lib/command-line/output.ts';
 import { type BenchCluster, type ClusterFacts, kafkaCluster } from './clusters.ts';
 import { describeShared } from './labels.ts';
+import { measureBusyShare } from './machine.ts';
 import { parsePlan, planOptions } from './plan.ts';
 import { checkReportPath, presentResult } from './report.ts';
 import type { BenchResult, Scenario } from './result.ts';
@@ -60,8 +61,19 @@ export const benchCommand: Command = {
     const run = new Run(plan.settings.kind, context.output, 'short');
     const peer = await findKafka(context);
     if (peer === 'unreachable') return exitCodes.unreachable;
-    const result = await withSetUp(context, plan, peer, (setUp) => measure(context, setUp, run));
-    return context.signal.aborted ? exitCodes.interrupted : presentResult(context, result);
+    const busyBefore = await measureBusyShare();
+    const { result, ...facts } = await withSetUp(context, plan, peer, async (setUp) => ({
+      result: await measure(context, setUp, run),
+      settings: setUp.settings,
+      clusters: setUp.clusters.map((cluster) => cluster.facts),
+    }));
+    if (context.signal.aborted) return exitCodes.interrupted;
+    const machine = {
+      ...result.machine,
+      busyShare: Math.max(busyBefore, await measureBusyShare()),
+    };
+    const warnings = findWarnings({ ...result, ...facts, machine });
+    return presentResult(context, { ...result, machine, warnings });
   },
 };
 
@@ -114,9 +126,7 @@ async function measure(
       if (left !== '') output.note(`Warning: could not delete these topics from ${name}: ${left}`);
     }
   }
-  const result = run.finish(describeConditions(setUp), local?.disk);
-  const facts = clusters.map((cluster) => cluster.facts);
-  return { ...result, warnings: findWarnings({ ...result, settings, clusters: facts }) };
+  return run.finish(describeConditions(setUp), local?.disk);
 }
 
 function describeConditions({ clusters, scenarios, settings }: SetUp): BenchResult['conditions'] {

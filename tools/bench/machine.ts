@@ -2,6 +2,7 @@
 import { open, rm, statfs } from 'node:fs/promises';
 import { availableParallelism, cpus, loadavg, release, totalmem, type } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { enableFastChecksums } from '../../broker/main/fast-checksums.ts';
 import { crc32cProvider } from '../../proto/records/crc32c.ts';
 import { median } from '../lib/report/figures.ts';
@@ -14,8 +15,10 @@ export interface MachineFacts extends Partial<DiskFacts> {
   readonly node: string;
   /** The CRC-32C implementation that nodes use on this machine. */
   readonly checksums: string;
-  /** One-minute load average at the start. Other work on the machine distorts the results. */
+  /** One-minute load average at the start. */
   readonly loadAverage: number;
+  /** The share of the cores that other work used just before or just after the run, whichever is higher. */
+  readonly busyShare?: number;
 }
 
 /** The disk of a cluster on this machine. */
@@ -28,6 +31,37 @@ export interface DiskFacts {
 
 /** Linux's magic numbers of tmpfs and ramfs. */
 const fileSystemsInMemory = new Set([0x01021994, 0x858458f6]);
+
+const maxIdleShare = 0.25;
+
+/** Whether other work has distorted the results. */
+export function wasBusy({ busyShare = 0 }: MachineFacts): boolean {
+  return busyShare > maxIdleShare;
+}
+
+/**
+ * Returns the share of the cores that stays in use for a moment. The load average would not do: it misses
+ * work that has just started, and still counts a build that has just ended.
+ */
+export async function measureBusyShare(): Promise<number> {
+  const shares: number[] = [];
+  for (let before = cpuTimes(); shares.length < 3;) {
+    await sleep(100);
+    const after = cpuTimes();
+    shares.push((after.busy - before.busy) / (after.total - before.total) || 0);
+    before = after;
+  }
+  return Math.round(100 * Math.min(...shares)) / 100;
+}
+
+function cpuTimes(): { readonly busy: number; readonly total: number } {
+  let [busy, idle] = [0, 0];
+  for (const { times } of cpus()) {
+    busy += times.user + times.nice + times.sys + times.irq;
+    idle += times.idle;
+  }
+  return { busy, total: busy + idle };
+}
 
 export function describeMachine(): MachineFacts {
   enableFastChecksums();

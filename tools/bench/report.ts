@@ -21,19 +21,19 @@ import { concludeTradeOff, tradeOffLegend, tradeOffPanels, tradeOffTable } from 
 
 /** For three replicas with a min ISR of 2. docs/guarantees.md has the general rules. */
 const risks = [
-  ['none', 'It never is.', 'Anything goes wrong, and the producer does not learn of it.'],
+  ['`none`', 'It never is.', 'Anything goes wrong, and the producer does not learn of it.'],
   [
-    'leader',
+    '`leader`',
     'The leader has stored it.',
     'The leader fails before a follower has copied the record. One crash is enough.',
   ],
   [
-    'semi-sync',
+    '`semi-sync`',
     'A majority of the replicas has stored it. It does not wait for the slowest.',
     'Every replica of that majority loses its storage: two of three.',
   ],
   [
-    'all',
+    '`all`',
     'Every in-sync replica has stored it, and there are at least two. It waits for the slowest.',
     'Every replica that was in sync loses its storage: three of three, or two while one is out of sync.',
   ],
@@ -62,10 +62,10 @@ export function checkReportPath(path: string | undefined): void {
 export async function presentResult(context: CommandContext, result: BenchResult): Promise<number> {
   const { output } = context;
   const { table, conclusion } = viewOf(result);
+  for (const warning of result.warnings) output.note(`Warning: ${warning}`);
   if (output.isJson) await output.write(`${JSON.stringify({ ...result, conclusion })}\n`);
   const parts = [result.conditions['Load'], formatTable(table), conclusion.join('\n')];
   if (result.rows.length > 0) output.print(`\n${parts.filter(Boolean).join('\n\n')}\n`);
-  for (const warning of result.warnings) output.note(`Warning: ${warning}`);
   for (const error of result.errors) output.note(`The run is invalid: ${error}`);
   writeReport(context, () => reportPage(result));
   return result.valid ? exitCodes.ok : exitCodes.checkFailed;
@@ -109,11 +109,11 @@ export function reportPage(result: BenchResult): string {
     ...result.errors.map((error) =>
       textElement('p', `This run is invalid. ${error}`, 'notice bad'),
     ),
+    ...result.warnings.map((warning) => textElement('p', warning, 'notice small')),
     ...conclusion.slice(0, lead).map((sentence) => textElement('p', sentence, 'lead')),
     ...picture,
     ...conclusion.slice(lead).map((sentence) => textElement('p', sentence, 'small')),
     textElement('h2', 'Figures'),
-    ...result.warnings.map((warning) => textElement('p', warning, 'notice')),
     textElement('p', result.conditions['Load'] ?? '', 'dim'),
     alignedTable(table),
     ...(result.name === 'find-max' ? [] : latencySection(result)),

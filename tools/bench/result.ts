@@ -74,3 +74,19 @@ export function totalOf({ samples }: Row, figure: string): number {
 export function overlap(a: Spread, b: Spread): boolean {
   return a.min <= b.max && b.min <= a.max;
 }
+
+export const maxRoundRatio = 1.25;
+
+/** Whether the rounds disagree by more than they do on a quiet machine. */
+export function isNoisy({ min, max }: Spread): boolean {
+  return max > maxRoundRatio * min;
+}
+
+/** A cut-off during the load must cost `acks=leader` records. If it did not, it tests no stronger level either. */
+export function provedNothing({
+  scenario,
+  samples,
+}: Pick<ScenarioRow, 'scenario' | 'samples'>): boolean {
+  const isControl = scenario.fault === 'cut-off' && scenario.acks === 'leader';
+  return isControl && samples.every((sample) => sample['lost'] === 0);
+}

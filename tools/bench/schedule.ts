@@ -3,7 +3,7 @@ import { type Output, plural } from '../lib/command-line/output.ts';
 import { findMax } from './find-max.ts';
 import { labelsFor } from './labels.ts';
 import type { RunSettings } from './plan.ts';
-import type { Scenario } from './result.ts';
+import { provedNothing, type Scenario } from './result.ts';
 import type { Contenders, Run } from './run.ts';
 import type { SampleRequest, Sampler } from './sampler.ts';
 
@@ -23,6 +23,7 @@ interface Phase {
 
 /** A named topic keeps its records, so its disk limit must cover a warm-up of this many samples too. */
 const maxWarmUpSamplesOnNamedTopic = 4;
+const maxCutOffAttempts = 3;
 const warmUpSampleMs = 1_500;
 /** Roughly what it takes to create a topic, read it back and delete it, and to restart a node. */
 const overheadMs = { sample: 600, restart: 2_500 };
@@ -108,9 +109,9 @@ export class Schedule {
   }
 
   #taker({ name, scenario, sampler }: Subject, load: ReturnType<Phase['load']>) {
-    const { maxDiskBytes, topic } = this.#settings;
+    const { kind, maxDiskBytes, topic } = this.#settings;
     const sharers = topic === undefined ? 1 : this.#sampleCount + maxWarmUpSamplesOnNamedTopic;
-    return () =>
+    const take = () =>
       sampler.take(scenario, {
         ...load,
         maxDiskBytes: maxDiskBytes / sharers,
@@ -120,6 +121,13 @@ export class Schedule {
           this.#run.describe(name, { timeline: slowest });
         },
       });
+    return async () => {
+      for (let attempt = 1; ; attempt++) {
+        const figures = await take();
+        const mayRepeat = kind === 'trade-off' && attempt < maxCutOffAttempts;
+        if (!mayRepeat || !provedNothing({ scenario, samples: [figures] })) return figures;
+      }
+    };
   }
 }
 

@@ -7,7 +7,16 @@ import { formatFigure } from '../lib/report/figures.ts';
 import { type NetworkPreset, networkPresets } from '../testing/network.ts';
 import { labelsFor, levelColors } from './labels.ts';
 import { cutOffMs } from './local-cluster.ts';
-import { type BenchResult, overlap, type Spread, scenarioRows, totalOf } from './result.ts';
+import { wasBusy } from './machine.ts';
+import {
+  type BenchResult,
+  isNoisy,
+  overlap,
+  provedNothing,
+  type Spread,
+  scenarioRows,
+  totalOf,
+} from './result.ts';
 import { formatRange, type Table } from './table.ts';
 
 /** The figures of one acks level in one place. */
@@ -16,7 +25,7 @@ interface Level {
   awaited?: Spread | undefined;
   pipelined?: Spread | undefined;
   latency?: BenchResult['rows'][number]['summary'];
-  /** Undefined without a cut-off. */
+  /** Undefined without a cut-off that proved something. */
   lost?: number;
 }
 
@@ -32,8 +41,6 @@ type Load = 'awaited' | 'pipelined';
 const loads = ['awaited', 'pipelined'] as const;
 /** Three rounds of the same thing can miss each other's range by chance. */
 const minRatio = 1.1;
-/** Rounds that differ by more than this could hide a real difference. */
-const maxQuietRatio = 1.5;
 const list = new Intl.ListFormat('en-GB');
 
 function placesOf(result: BenchResult): Place[] {
@@ -41,8 +48,10 @@ function placesOf(result: BenchResult): Place[] {
   const scenarios = rows.map(({ scenario }) => scenario);
   const label = labelsFor(scenarios, ['cluster', 'network', 'flush']);
   const places = new Map<string, Place>();
+  const unproven = new Set(rows.filter(provedNothing).map(({ scenario }) => label(scenario)));
   for (const row of rows) {
     const { acks, network, fault, windowBytes } = row.scenario;
+    if (fault === 'cut-off' && unproven.has(label(row.scenario))) continue;
     const name = label(row.scenario) || (network ?? 'this cluster');
     const place = places.get(name) ?? { name, network, levels: [] };
     const level = place.levels.find((each) => each.acks === acks) ?? { acks };
@@ -117,40 +126,64 @@ export function tradeOffLegend(result: BenchResult): string[] {
   ].filter((line) => line !== '');
 }
 
-/** The first two sentences say which level to choose. There are none unless all three were measured. */
+/**
+ * The first two sentences say which level to choose, as far as the run can tell. There are none unless all
+ * three were measured. Level names are between backticks.
+ */
 export function concludeTradeOff(result: BenchResult): string[] {
   const places = placesOf(result);
   const isComplete = ['leader', 'semi-sync', 'all'].every((acks) =>
     places.some(({ levels }) => levels.some((level) => level.acks === acks && level.awaited)),
   );
   if (!result.valid || !isComplete) return [];
+  if (wasBusy(result.machine))
+    return [
+      'The machine was busy, so this run cannot say which level is faster, and gives no advice on speed.',
+      forSafety(places),
+    ];
   return [forPayments(places), forClicks(places), ...explainTies(places)];
 }
 
-function forPayments(places: readonly Place[]): string {
+function forSafety(places: readonly Place[]): string {
   const cutOffs = lossesAt(places, 'all').length;
   const evidence =
     cutOffs > 0
       ? `, and lost no acknowledged record in ${plural(cutOffs, 'cut-off')} of the leader`
       : '';
-  const advice = `For payments, choose all: it waits for every in-sync replica${evidence}.`;
+  return `For payments, choose ${code('all')}: it waits for every in-sync replica${evidence}.`;
+}
+
+function forPayments(places: readonly Place[]): string {
+  const advice = forSafety(places);
   const gain = largestGain(places, 'semi-sync', 'all');
   if (gain === undefined) return advice;
-  const safety = cutOffs > 0 ? 'lost none either' : "also survives the leader's loss";
-  return `${advice} If that is too slow, choose semi-sync, which waits only for a majority: it ${safety}, and was ${gain}.`;
+  const safety =
+    lossesAt(places, 'semi-sync').length > 0
+      ? 'lost none either'
+      : "also survives the leader's loss";
+  return `${advice} If that is too slow, choose ${code('semi-sync')}, which waits only for a majority: it ${safety}, and was ${gain}.`;
 }
 
 function forClicks(places: readonly Place[]): string {
-  const losses = lossesAt(places, 'leader');
-  const worst = Math.max(0, ...losses);
+  const worst = Math.max(0, ...lossesAt(places, 'leader'));
   const risk =
     worst > 0
       ? `it lost up to ${plural(worst, 'acknowledged record').replace(/\d+/, worst.toLocaleString('en-US'))} in a cut-off`
-      : `it can lose acknowledged records with the leader${losses.length > 0 ? ', although it lost none here' : ''}`;
+      : 'it can lose acknowledged records with the leader';
+  const [leader, semiSync] = [code('leader'), code('semi-sync')];
   const gain = largestGain(places, 'leader', 'semi-sync');
-  return gain === undefined
-    ? `For click events, choose semi-sync: leader was not measurably faster, and ${risk}.`
-    : `For click events that you can afford to lose, choose leader: it was ${gain}, but ${risk}.`;
+  if (gain !== undefined)
+    return `For click events that you can afford to lose, choose ${leader}: it was ${gain}, but ${risk}.`;
+  const spreads = places
+    .flatMap(({ levels }) => levels.filter(({ acks }) => acks === 'leader' || acks === 'semi-sync'))
+    .flatMap((level) => loads.flatMap((load) => level[load] ?? []));
+  return spreads.some((spread) => isNoisy(spread) || spread.min === spread.max)
+    ? `For click events, the rounds are too few or too uneven to say whether ${leader} is faster than ${semiSync}, and ${risk}.`
+    : `For click events, choose ${semiSync}: ${leader} was not measurably faster, and ${risk}.`;
+}
+
+function code(acks: Acks): string {
+  return `\`${acks}\``;
 }
 
 function lossesAt(places: readonly Place[], acks: Acks): number[] {
@@ -164,7 +197,7 @@ function largestGain(places: readonly Place[], weaker: Acks, stronger: Acks): st
   );
   const [best] = gains.filter(({ ratio }) => ratio > 1).sort((a, b) => b.ratio - a.ratio);
   if (best === undefined) return undefined;
-  return `${Number(best.ratio.toPrecision(2))} times as fast as ${stronger} for ${best.load} writes on ${best.place.name}`;
+  return `${Number(best.ratio.toPrecision(2))} times as fast as ${code(stronger)} for ${best.load} writes on ${best.place.name}`;
 }
 
 /** The ratio of two levels' throughput, or undefined if they do not measurably differ. */
@@ -172,6 +205,9 @@ function compare({ levels }: Place, load: Load, one: Acks, other: Acks): number 
   const [a, b] = [one, other].map((acks) => levels.find((level) => level.acks === acks)?.[load]);
   // A single round has no range, and so no measure of the noise.
   if (!a || !b || a.min === a.max || overlap(a, b)) return undefined;
+  // A few noisy rounds understate their range, so the gap must be wider than the range itself.
+  const gap = Math.max(a.min / b.max, b.min / a.max);
+  if ([a, b].some((spread) => isNoisy(spread) && gap <= spread.max / spread.min)) return undefined;
   const ratio = a.median / b.median;
   return Math.max(ratio, 1 / ratio) < minRatio ? undefined : ratio;
 }
@@ -203,10 +239,10 @@ function describeTie({ network }: Place, load: Load, tied: readonly Level[]): st
   const spreads = tied.flatMap((level) => level[load] ?? []);
   if (spreads.some(({ min, max }) => min === max))
     return 'there is no measurable difference, because one round says nothing about the noise';
-  const names = tied.length > 2 ? 'the levels' : list.format(tied.map(({ acks }) => acks));
+  const names = tied.length > 2 ? 'the levels' : list.format(tied.map(({ acks }) => code(acks)));
   const tie = `${load} writes show no measurable difference between ${names}`;
   const noise = `${tie}, because the rounds vary more than the levels differ`;
-  if (spreads.some(({ min, max }) => max > maxQuietRatio * min)) return noise;
+  if (spreads.some(isNoisy)) return noise;
   if (load === 'pipelined')
     return `${tie}, because enough records are in flight to hide the wait for replicas`;
   const [, near, far] = network === undefined ? [] : networkPresets[network].sitesMs;

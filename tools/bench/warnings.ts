@@ -2,8 +2,17 @@
 import { plural } from '../lib/command-line/output.ts';
 import { formatFigure } from '../lib/report/figures.ts';
 import type { ClusterFacts } from './clusters.ts';
+import { wasBusy } from './machine.ts';
 import type { RunSettings } from './plan.ts';
-import { type BenchResult, type Figures, type ScenarioRow, scenarioRows } from './result.ts';
+import {
+  type BenchResult,
+  type Figures,
+  isNoisy,
+  maxRoundRatio,
+  provedNothing,
+  type ScenarioRow,
+  scenarioRows,
+} from './result.ts';
 
 type Run = Pick<BenchResult, 'machine' | 'rows'> & {
   readonly settings: Pick<RunSettings, 'kind' | 'warmUpMs' | 'durationMs'>;
@@ -12,7 +21,6 @@ type Run = Pick<BenchResult, 'machine' | 'rows'> & {
 
 /** A process that waits for less of the time than this could not have gone faster. */
 const maxBusyShare = 0.9;
-const maxRoundRatio = 1.25;
 const maxNamedRows = 3;
 /** How much longer than planned a fixed-rate sample may take. Its last acknowledgement always comes late. */
 const maxOverrun = { share: 0.1, seconds: 0.5 };
@@ -20,11 +28,15 @@ const maxOverrun = { share: 0.1, seconds: 0.5 };
 const warmJvmMs = 300_000;
 
 export function findWarnings(run: Run): string[] {
-  return [...setUpWarnings(run), ...rowWarnings(run)];
+  return [...setUpWarnings(run), ...rowWarnings(run), ...cutOffWarnings(run)];
 }
 
 function setUpWarnings({ clusters, machine, settings }: Run): string[] {
   const candidates: [applies: boolean | undefined, text: string][] = [
+    [
+      wasBusy(machine),
+      `The machine was busy: other work used ${formatFigure(100 * (machine.busyShare ?? 0))}% of its ${plural(machine.cores, 'core')}, so the figures are unreliable. Repeat the run on an idle machine.`,
+    ],
     ...clusters.map(({ name, brokerCount }): [boolean, string] => [
       brokerCount < 3,
       `${name} has only ${plural(brokerCount, 'live broker')}, so the figures do not show the cost of three replicas. Start any node that is down, or use --own-cluster.`,
@@ -38,15 +50,19 @@ function setUpWarnings({ clusters, machine, settings }: Run): string[] {
       'The data directory is in memory, so flushing cost nothing. Use --data to choose a real disk.',
     ],
     [
-      machine.loadAverage > machine.cores / 2,
-      `The machine was already busy, with a load average of ${machine.loadAverage} on ${machine.cores} cores.`,
-    ],
-    [
       settings.warmUpMs < warmJvmMs && clusters.some(({ name }) => name === 'Kafka'),
       `Kafka was warmed up for ${settings.warmUpMs / 1_000} s. If it was started recently, it gets faster for several minutes; use --warm-up 5m.`,
     ],
   ];
   return candidates.flatMap(([applies, text]) => (applies ? text : []));
+}
+
+function cutOffWarnings(run: Run): string[] {
+  const rows = run.settings.kind === 'trade-off' ? scenarioRows(run).filter(provedNothing) : [];
+  return rows.map(
+    ({ name }) =>
+      `Even "${name}" lost nothing, so those cut-offs missed the load. Their results are left out for every level.`,
+  );
 }
 
 function rowWarnings(run: Run): string[] {
@@ -81,7 +97,7 @@ function rowWarnings(run: Run): string[] {
       'A leader changed or a replica was out of sync in ROWS, so fewer copies may have been written.',
     ),
     ...warn(
-      ({ summary: { per_s: rate } }) => rate !== undefined && rate.max > maxRoundRatio * rate.min,
+      ({ summary: { per_s: rate } }) => rate !== undefined && isNoisy(rate),
       `The rounds disagree by over ${formatFigure(100 * (maxRoundRatio - 1))}% in ROWS. Use a longer --duration or --warm-up, or a quieter machine.`,
     ),
     ...warn(

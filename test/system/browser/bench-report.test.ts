@@ -25,7 +25,7 @@ describe.skipIf(browserPath === undefined)('the report of highwater bench', () =
     onTestFinished(dispose);
     const report = join(root, 'report.html');
     await using cluster = await startDevCluster({ nodes: 1 });
-    const { rows, conclusion } = await runBench(
+    const { rows, conclusion, warnings } = await runBench(
       `--brokers ${cluster.brokers.join()} ${briefly} --report ${report}`,
     );
     const browser = await launch();
@@ -46,8 +46,17 @@ describe.skipIf(browserPath === undefined)('the report of highwater bench', () =
         await page.locator('table').first().locator('td:nth-child(2)').allTextContents(),
       ).toEqual(rows.slice(0, 3).map(({ summary }) => formatFigure(summary['per_s']?.median)));
       const chart = page.getByRole('img', { name: /^Awaited writes/ });
-      expect(await page.locator('.lead').allTextContents()).toEqual(conclusion.slice(0, 2));
-      expect(conclusion[0]).toMatch(/^For payments/);
+      expect(await page.locator('.lead').allTextContents()).toEqual(
+        conclusion.slice(0, 2).map((text) => text.replaceAll('`', '')),
+      );
+      expect(
+        await page
+          .locator('.lead', { hasText: 'For payments' })
+          .locator('code')
+          .first()
+          .textContent(),
+      ).toBe('all');
+      expect(await page.locator('h1 + p').textContent()).toBe(warnings[0]);
       expect(await chart.locator('.bar').count()).toBe(3);
       expect(await page.evaluate(clippedLabels)).toEqual([]);
       expect([errors, [...hosts], await scrollsHorizontally(page)]).toEqual([[], [''], false]);

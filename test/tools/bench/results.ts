@@ -39,5 +39,5 @@ export function resultOfFigures(rows: Readonly<Record<string, Figures>>): BenchR
 
 function finish(run: Run): BenchResult {
   const result = run.finish({});
-  return { ...result, machine: { ...result.machine, loadAverage: 0, node: 'v26.0.0' } };
+  return { ...result, machine: { ...result.machine, node: 'v26.0.0' } };
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { concludeTradeOff, tradeOffPanels } from '../../../tools/bench/trade-off.ts';
+import { concludeTradeOff, tradeOffPanels, tradeOffTable } from '../../../tools/bench/trade-off.ts';
 import type { NetworkPreset } from '../../../tools/testing/network.ts';
 import { resultOf, rowOf, sampleOf } from './results.ts';
 
@@ -19,15 +19,17 @@ const far = rowsOn('remote-replica', [7_000, 1_250, 250], [1_234, 0, 0]);
 describe('the conclusion of the default benchmark', () => {
   it('recommends a level for payments and one for clicks, with the measured gain and loss', () => {
     expect(concludeTradeOff(resultOf(...near, ...far)).slice(0, 2)).toEqual([
-      'For payments, choose all: it waits for every in-sync replica, and lost no acknowledged record in 2 cut-offs of the leader. If that is too slow, choose semi-sync, which waits only for a majority: it lost none either, and was 5 times as fast as all for awaited writes on remote-replica.',
-      'For click events that you can afford to lose, choose leader: it was 5.6 times as fast as semi-sync for awaited writes on remote-replica, but it lost up to 1,234 acknowledged records in a cut-off.',
+      'For payments, choose `all`: it waits for every in-sync replica, and lost no acknowledged record in 1 cut-off of the leader. If that is too slow, choose `semi-sync`, which waits only for a majority: it lost none either, and was 5 times as fast as `all` for awaited writes on remote-replica.',
+      'For click events that you can afford to lose, choose `leader`: it was 5.6 times as fast as `semi-sync` for awaited writes on remote-replica, but it lost up to 1,234 acknowledged records in a cut-off.',
     ]);
   });
 
   it('does not recommend a weaker level that was no faster', () => {
     const [payments, clicks] = concludeTradeOff(resultOf(...near));
     expect(payments).not.toContain('semi-sync');
-    expect(clicks).toMatch(/choose semi-sync: leader was not measurably faster.*lost none here/);
+    expect(clicks).toMatch(
+      /choose `semi-sync`: `leader` was not measurably faster, and it can lose/,
+    );
   });
 
   it.each([
@@ -42,9 +44,32 @@ describe('the conclusion of the default benchmark', () => {
     );
   });
 
+  it('does not cite or show a cut-off in which even leader lost nothing', () => {
+    expect(concludeTradeOff(resultOf(...near))[0]).not.toContain('cut-off');
+    const { rows } = tradeOffTable(resultOf(...near, ...far));
+    expect(rows.map((row) => row.at(-1))).toEqual(['–', '–', '–', '1,234', '0', '0']);
+  });
+
+  it('claims a gain from noisy rounds only if it is larger than their noise', () => {
+    const clicks = (leader: number) =>
+      concludeTradeOff(resultOf(...rowsOn('zones', [leader, 1_000, 1_000], [5], 0.2)))[1];
+    expect(clicks(1_800)).toMatch(/too uneven to say whether `leader` is faster/);
+    expect(clicks(5_000)).toMatch(/choose `leader`: it was 5 times as fast/);
+  });
+
+  it('says nothing about speed if the machine was busy', () => {
+    const result = resultOf(...far);
+    expect(concludeTradeOff({ ...result, machine: { ...result.machine, busyShare: 1 } })).toEqual([
+      expect.stringMatching(/^The machine was busy.* no advice on speed\.$/),
+      'For payments, choose `all`: it waits for every in-sync replica, and lost no acknowledged record in 1 cut-off of the leader.',
+    ]);
+  });
+
   it('does not call the levels alike if the weakest and the strongest differ', () => {
     const text = concludeTradeOff(resultOf(...rowsOn('local', [1_180, 1_090, 1_000], []))).join();
-    expect(text).toContain('awaited writes show no measurable difference between leader and semi');
+    expect(text).toContain(
+      'awaited writes show no measurable difference between `leader` and `semi',
+    );
     expect(text).not.toContain('awaited writes show no measurable difference between the levels');
   });
 
@@ -55,7 +80,7 @@ describe('the conclusion of the default benchmark', () => {
     const ties = concludeTradeOff(resultOf(...far, ...kafka));
     expect(ties.filter((sentence) => sentence.startsWith('On Kafka'))).toEqual([
       expect.stringContaining(
-        'pipelined writes show no measurable difference between leader and all',
+        'pipelined writes show no measurable difference between `leader` and `all`',
       ),
     ]);
   });

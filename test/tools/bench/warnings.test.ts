@@ -22,6 +22,17 @@ describe('the warnings of a benchmark', () => {
     ]);
   });
 
+  it('start with a busy machine, and name a cut-off that proved nothing', () => {
+    const result = resultOf(steady, rowOf({ acks: 'leader', fault: 'cut-off' }, sampleOf(1)));
+    const settings = { kind: 'trade-off', warmUpMs: 0, durationMs: 1_000 } as const;
+    const machine = { ...result.machine, busyShare: 0.5, isDiskInMemory: true };
+    expect(findWarnings({ ...result, machine, settings, clusters: [] })).toEqual([
+      expect.stringMatching(/^The machine was busy: other work used 50% of/),
+      expect.stringContaining('in memory'),
+      expect.stringContaining('those cut-offs missed the load'),
+    ]);
+  });
+
   it.each([
     ['The load generator was the limit', [sampleOf(100, { writer_busy_share: 0.95 })]],
     ['The reading process was the limit', [sampleOf(100, { reader_busy_share: 0.95 })]],

@@ -21,6 +21,7 @@ const pageStyle = `${chartStyle}
 body{font:15px/1.5 system-ui,sans-serif;color:var(--ink);background:var(--paper);max-width:920px;margin:2rem auto;padding:0 1rem}
 h1{font-size:1.5rem;margin-bottom:.2rem}h2{font-size:1.15rem;margin-top:2.2rem}svg{display:block;width:100%;height:auto;margin:1rem 0}
 .panels{display:grid;grid-template-columns:repeat(4,1fr);margin:1rem 0 0}.panels svg{margin:0 0 .5rem}
+code{font:.92em ui-monospace,monospace;background:color-mix(in srgb,var(--rule) 50%,transparent);padding:.05em .3em;border-radius:3px;white-space:nowrap}
 .lead{margin:.5rem 0}.small{font-size:13px;margin:.4rem 0}
 @media(max-width:640px){body{margin-top:.8rem;font-size:14px;line-height:1.4}h1{font-size:1.15rem}.panels{grid-template-columns:1fr 1fr}}
 .table{overflow-x:auto;margin:1rem 0}table{border-collapse:collapse;width:100%}th{text-align:left;color:var(--dim);font-weight:500}
@@ -44,9 +45,10 @@ export function htmlPage(title: string, body: readonly string[]): string {
   ].join('\n');
 }
 
-/** An element that contains only text. */
+/** An element that contains only text. Text between backticks is set as code. */
 export function textElement(tag: string, text: string, className = ''): string {
-  return `<${tag}${className && ` class="${className}"`}>${escapeHtml(text)}</${tag}>`;
+  const content = escapeHtml(text).replace(/`([^`]+)`/g, '<code>$1</code>');
+  return `<${tag}${className && ` class="${className}"`}>${content}</${tag}>`;
 }
 
 export interface TableRow {
