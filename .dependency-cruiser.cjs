@@ -7,7 +7,7 @@ const pages = '^tools/(console/web|demo/lab/page)/';
 
 /** The data that the pages exchange with a node or the lab's worker. */
 const pageData =
-  '^tools/(console/(lesson-)?messages|demo/lab/(messages|scenario)|testing/network)\\.ts$';
+  '^tools/(console/((lesson-)?messages|record-filter)|demo/lab/(messages|scenario)|testing/network)\\.ts$';
 
 /** The top-level folders of code, and the others that each may import. */
 const topLevel = {

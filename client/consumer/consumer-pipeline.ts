@@ -130,6 +130,17 @@ export class ConsumerPipeline {
   }
 
   /**
+   * Commits offset 0 where the group has no commit. A group that fails on its first record would
+   * otherwise have no lag to show once its members have left.
+   */
+  async commitMissingStarts(): Promise<void> {
+    const missing = [...this.assignments.owned()].filter(
+      (owned) => owned.isNewToGroup && !owned.isClosed && owned.next.offset === 0,
+    );
+    await Promise.allSettled(missing.map((owned) => this.committer.commitStart(owned)));
+  }
+
+  /**
    * Like `commitHandled`, but also throws if handled records were left uncommitted by a lost
    * session.
    */

@@ -107,6 +107,7 @@ export function runHandlers(
     if (failed === undefined) return;
     pipeline.source.clearInterrupt();
     pipeline.rewind();
+    await untilAborted(pipeline.commitMissingStarts(), pipeline.signal);
     throw failed.error;
   };
   return {

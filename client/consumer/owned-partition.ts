@@ -45,6 +45,8 @@ export class OwnedPartition {
   /** A rewind never goes below this, because those records were deleted or skipped. */
   #skippedTo: Offset;
   #committed: Offset | undefined;
+  /** Unlike `#committed`, a seek does not clear it. */
+  #hasCommit: boolean;
   /** The finished records that were committed with `#committed`, encoded. */
   #committedFinished: string;
   /** Records to skip, because an earlier owner or run handled them. A seek clears them. */
@@ -74,6 +76,7 @@ export class OwnedPartition {
     this.generation = generation;
     this.initialPartitionCount = history?.initialPartitionCount ?? topic.partitions.length;
     this.#committed = history?.committed;
+    this.#hasCommit = this.#committed !== undefined;
     this.#committedFinished = history?.finished ?? '';
     this.#finishedEarlier = new Map(decodeFinished(this.#committedFinished));
     this.#epochs = new ReadEpochs(history?.epochStart);
@@ -110,6 +113,11 @@ export class OwnedPartition {
   /** Where this ownership, or the last seek, started. Earlier records cannot be committed. */
   get from(): Offset {
     return this.#from;
+  }
+
+  /** Whether the group has never committed an offset here. */
+  get isNewToGroup(): boolean {
+    return !this.#hasCommit;
   }
 
   /** The last known committed offset. A seek clears it, so that lower offsets can be committed. */
@@ -196,6 +204,7 @@ export class OwnedPartition {
   recordCommit(seekId: symbol, offset: Offset, finished: string): void {
     if (seekId !== this.#seekId || this.hasCommitted(offset, finished)) return;
     this.#committed = offset;
+    this.#hasCommit = true;
     this.#committedFinished = finished;
     for (const at of this.#finishedEarlier.keys())
       if (at < offset) this.#finishedEarlier.delete(at);

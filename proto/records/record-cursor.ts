@@ -83,6 +83,14 @@ export class RecordCursor {
     return offset(this.header.baseOffset + this.offsetDelta);
   }
 
+  /**
+   * The stored size of the key, the value and the headers.
+   * @internal
+   */
+  get byteLength(): number {
+    return this.recordEnd - this.keyAt;
+  }
+
   key(): Buffer | null {
     if (this.keyLength === absent) return null;
     return createView(this.memory, this.memoryAt + this.keyAt, this.keyLength);

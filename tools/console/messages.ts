@@ -143,15 +143,22 @@ export interface EventRow {
 
 export type FeedMessage = HelloMessage | StateMessage | EventsMessage;
 
+/** A filter on a JSON field skips larger values, because parsing one would hold up the node. */
+export const maxFilteredJsonBytes = 256 * 1024;
+
 /** Response of /api/records. */
 export interface RecordsResponse {
   readonly records: readonly RecordView[];
-  /** The offset at which to continue, or null if nothing was read. */
+  /** The offset at which to continue, or null if nothing was read. Backwards, it is the next `before`. */
   readonly next: string | null;
   /** The records that were examined, including those that did not match a search. */
   readonly scannedRecords: number;
   readonly scannedBytes: number;
-  /** The response stopped at its record or byte limit before reaching the high watermark. */
+  /** The examined records that exceed `maxFilteredJsonBytes`. */
+  readonly skippedRecords: number;
+  /** Backwards, the time of the oldest record that has been dealt with. */
+  readonly oldestMs?: number | undefined;
+  /** The response stopped at a limit before reaching the high watermark or, backwards, the start of the log. */
   readonly isTruncated: boolean;
 }
 

@@ -427,7 +427,7 @@ describe('handler retries', () => {
     );
     expect(shares.filter((share) => share < 0.5 || share > 1)).toEqual([]);
     expect(new Set(shares).size).toBe(5);
-    expect(cluster.commits).toEqual([]);
+    expect(cluster.commits).toEqual([0]);
     expect(cluster.warnings).toEqual([
       expect.stringMatching(/HANDLER_FAILING.*offset 0 of orders\/0.*Error: attempt/),
       expect.stringMatching(/^HIGHWATER_HANDLER_FAILED: .* at offset 0 of orders\/0/),

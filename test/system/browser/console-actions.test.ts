@@ -8,7 +8,15 @@ import { startDevCluster } from '../../../tools/testing/dev-cluster.ts';
 import type { InProcessCluster } from '../../../tools/testing/in-process-cluster.ts';
 import { nextRecord } from '../../client/support/records.ts';
 import { killLeader, recover, startTraffic } from './demo-buttons.ts';
-import { act, browserPath, expectText, launch, openPage, press } from './open-browser.ts';
+import {
+  act,
+  browserPath,
+  expectText,
+  launch,
+  openPage,
+  press,
+  saveScreenshot,
+} from './open-browser.ts';
 
 describe.skipIf(browserPath === undefined)('web console actions', () => {
   let cluster: InProcessCluster;
@@ -128,16 +136,66 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     await expectText(page, '.record', /^29.*order 89/);
     // Hold the requests, so that the search is still running when it is cancelled.
     await page.route('**/api/records?*', () => undefined);
-    await page.getByRole('searchbox').fill('order 7');
+    await page.getByLabel('Text').fill('order 7');
     await press(page, 'Go');
     await expectText(page, '#scan-status', /0 matches.*reading/);
     await press(page, 'Cancel');
     await page.unrouteAll();
     await press(page, 'Continue search');
-    await expectText(page, '#scan-status', /^11 matches, 90 searched.*end reached/);
+    await expectText(page, '#scan-status', /^11 matches, 90 searched.*newest first/);
     await press(page, 'Live tail');
     await client.producer().send({ topic: 'orders', partition: 2, value: 'order 700' });
     await expectText(page, '.records', 'order 700');
+  });
+
+  it('finds the latest records of one key among a million, newest first', async () => {
+    await client.admin.createTopic({ name: 'users', partitions: 3 });
+    onTestFinished(() => client.admin.deleteTopic('users'));
+    const producer = client.producer();
+    const writer = producer.writer();
+    for (let version = 0; version < 60; version++)
+      await writer.write({ topic: 'users', key: 'user-1', value: JSON.stringify({ version }) });
+    for (let at = 0; at < 1_000_000; at++)
+      await writer.write({
+        topic: 'users',
+        key: `user-${10 + (at % 50_000)}`,
+        value: `{"version":${at}}`,
+      });
+    await writer.flush();
+    await producer.send({ topic: 'users', key: 'user-1', value: '{"version":60}' });
+    const page = await open('records/users');
+    const values = () => page.locator('.record td:nth-child(5)').allTextContents();
+    const versions = (count: number) =>
+      Array.from({ length: count }, (_, at) => `{"version":${60 - at}}`);
+    await page.getByLabel('Key').fill('user-1');
+    await press(page, 'Go');
+    await page.getByRole('button', { name: 'Continue search' }).waitFor({ timeout: 60_000 });
+    expect(await values()).toEqual(versions(50));
+    await press(page, 'Continue search');
+    await expectText(page, '#scan-status', /^61 matches.*newest first/);
+    expect(await values()).toEqual(versions(61));
+    expect(page.url()).toContain('key=user-1');
+    await saveScreenshot(page, 'record-search');
+  }, 120_000);
+
+  it('keeps a filter in the URL, and points at a mistake in it', async () => {
+    const page = await open(
+      `records/orders?where=${encodeURIComponent('key contains k8 and value > "order 87"')}`,
+    );
+    await expectText(page, '#scan-status', /^2 matches, 90 searched.*newest first/);
+    await page.getByLabel('Filter').fill('value.total => 5');
+    await press(page, 'Go');
+    await expectText(page, '#filter-mistake', /character 13: expected one of/);
+    await expectText(page, 'mark', '=>');
+    await saveScreenshot(page, 'filter-mistake');
+  });
+
+  it('shows the lag of a group that failed on its first record', async () => {
+    const consumer = client.consumer({ group: 'crashed', topics: ['orders'], from: 'earliest' });
+    await expect(consumer.run(() => Promise.reject(new Error('bug')))).rejects.toThrow('bug');
+    await consumer.close();
+    onTestFinished(() => client.groups.delete('crashed'));
+    await expectText(await open('groups'), '[data-row="crashed"]', /9\d records behind/);
   });
 
   it('shows a hostile record as text, folds its JSON and downloads it unchanged', async () => {

@@ -219,7 +219,8 @@ async function totalLags(
       .describe(group, { signal: context.signal, timeoutMs })
       .catch(ignoreUnavailable);
     const records = info?.partitions.map(({ lagRecords }) => lagRecords);
-    if (records?.every((lag) => lag !== undefined))
+    // A group that has committed nothing may be behind by any amount.
+    if (records?.length && records.every((lag) => lag !== undefined))
       lags.set(
         group,
         records.reduce((sum, lag) => sum + lag, 0n),

@@ -22,7 +22,8 @@ import type { AclsResponse, ResetStepView, WrittenView } from '../messages.ts';
 import { toGroupView } from './group-pages.ts';
 import { describeLock, listLocks, releaseLock } from './lock-pages.ts';
 import { listJobs, listQueues, listSchedules } from './queue-pages.ts';
-import { deadLetterSource, maxDecodedHeaders, type OpenBatch, readRecord } from './record-pages.ts';
+import { deadLetterSource, type OpenBatch, readRecord } from './record-pages.ts';
+import { maxDecodedHeaders } from './record-search.ts';
 import type { RequestFields } from './request-fields.ts';
 import { listTransactions } from './transaction-pages.ts';
 

@@ -5,18 +5,21 @@
 
 import { IndexedBatch } from '../../../broker/queue/indexed-batch.ts';
 import { type BatchInspector } from '../../../broker/storage/compression/batch-inspector.ts';
-import type { Client, ReadBatch, ReadStart } from '../../../client/index.ts';
+import { awaitTopic } from '../../../client/context/topic-lookup.ts';
+import type { Client, ReadBatch, ReadEnd, ReadStart } from '../../../client/index.ts';
+import { resolveStart, selectPartitions } from '../../../client/reader/offset-resolver.ts';
 import { isTopicName } from '../../../proto/metadata/topic-name.ts';
 import { deadLetterHeaderPrefix } from '../../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { TopicPartition } from '../../../proto/model/ids.ts';
+import { partitionNumber, type TopicPartition } from '../../../proto/model/ids.ts';
 import type { RecordCursor, RecordHeader } from '../../../proto/records/record-cursor.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
 import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { FieldView, RecordsResponse, RecordView } from '../messages.ts';
-import { invalidField, RequestFields } from './request-fields.ts';
+import { maxDecodedHeaders, RecordSearch } from './record-search.ts';
+import { RequestFields } from './request-fields.ts';
 
 export interface RecordsQuery {
   readonly topic: string;
@@ -25,13 +28,9 @@ export interface RecordsQuery {
   readonly count: number;
   /** The replica to read from; the leader if absent. */
   readonly replica: number | undefined;
-  readonly search: Search | undefined;
-}
-
-interface Search {
-  readonly text: string;
-  readonly bytes: Buffer;
-  readonly scopes: readonly string[];
+  /** Reads backwards from before this offset or from the end, instead of forwards from `from`. */
+  readonly before: number | 'end' | undefined;
+  readonly search: RecordSearch | undefined;
 }
 
 const maxRecords = 200;
@@ -41,16 +40,13 @@ const maxHeaderNameLength = 200;
 const maxResponseBytes = 512 * 1024;
 /** Has room for a lookup, a new TLS connection and a fetch at a round trip of 300 ms. */
 const timeoutMs = 5_000;
-const searchScopes = ['key', 'value', 'header'];
-const maxSearchLength = 200;
 const maxSearchBytes = 4 * 1024 * 1024;
 const maxSearchMs = 1_000;
 /** Shared by all searches on the node, which run on the same thread as produce requests. */
 const searchBytesPerSecond = 16 * 1024 * 1024;
-/** Each record and header counts as this many extra bytes, because empty ones take time too. */
-const itemOverheadBytes = 64;
-/** Decoding allocates an object per header, which could take gigabytes without a limit. */
-export const maxDecodedHeaders = 1_000;
+/** Backwards, the log is read in windows of offsets. They start small, because the size of the records is unknown. */
+const firstWindow = 256;
+const windowGrowth = 8;
 
 /** Parses URL query parameters, or throws INVALID_REQUEST. */
 export function parseRecordsQuery(params: URLSearchParams): RecordsQuery {
@@ -65,18 +61,13 @@ export function parseRecordsQuery(params: URLSearchParams): RecordsQuery {
     from: from === 'latest' ? { last: count } : from,
     count,
     replica: fields.has('replica') ? fields.integer('replica') : undefined,
-    search: fields.has('search')
-      ? parseSearch(fields.text('search'), fields.text('in'))
-      : undefined,
+    before: fields.has('before') ? parseBefore(fields) : undefined,
+    search: RecordSearch.parse(fields),
   };
 }
 
-function parseSearch(text: string, scope: string): Search {
-  if (text.length > maxSearchLength)
-    throw invalidField('search', text, `at most ${maxSearchLength} characters`);
-  if (scope !== '' && !searchScopes.includes(scope))
-    throw invalidField('in', scope, 'key, value or header');
-  return { text, bytes: Buffer.from(text), scopes: scope === '' ? searchScopes : [scope] };
+function parseBefore(fields: RequestFields): RecordsQuery['before'] {
+  return fields.text('before') === 'end' ? 'end' : fields.integer('before');
 }
 
 /** Returns a cursor before the first record of a batch that is in the reader's range. */
@@ -115,7 +106,7 @@ export function createRecordPageReader(clock: Clock): ReadRecords {
       const queueKey = `${topic}/${partition} at ${replica}`;
       return await queue.run(
         queueKey,
-        () => readPage(client, query, open, { clock, throttle, signal }),
+        () => new PageRead({ client, query, open, clock, throttle, signal }).run(),
         signal,
       );
     } catch (caught) {
@@ -130,8 +121,14 @@ export function createRecordPageReader(clock: Clock): ReadRecords {
 
 function readBatches(
   client: Client,
-  { topic, partition, from, replica }: Omit<RecordsQuery, 'count' | 'search'>,
+  {
+    topic,
+    partition,
+    from,
+    replica,
+  }: Pick<RecordsQuery, 'topic' | 'partition' | 'from' | 'replica'>,
   signal: AbortSignal,
+  to: ReadEnd = 'latest',
 ) {
   const source = replica === undefined ? {} : { readFrom: replica };
   return client
@@ -139,7 +136,7 @@ function readBatches(
       topic,
       partition,
       from,
-      to: 'latest',
+      to,
       level: 'any',
       maxPrefetchBytes: 1024 * 1024,
       signal,
@@ -148,66 +145,170 @@ function readBatches(
     .batches();
 }
 
-async function readPage(
-  client: Client,
-  query: RecordsQuery,
-  open: OpenBatch,
-  { clock, throttle, signal }: { clock: Clock; throttle: TokenBucket; signal: AbortSignal },
-): Promise<RecordsResponse> {
-  const { partition, count, search } = query;
-  const records: RecordView[] = [];
-  const scanned = { scannedRecords: 0, scannedBytes: 0 };
-  const lane = schedulerOf(clock).background;
-  let deadlineMs: number | undefined;
-  let responseBytes = 0;
-  let next: string | null = null;
-  if (search !== undefined) await throttle.take(0);
-  for await (const batch of readBatches(client, query, signal)) {
-    deadlineMs ??= clock.now() + maxSearchMs;
-    const cursor = await open(batch);
-    const { place } = batch;
-    while (cursor.next() && cursor.offset < (place.to ?? Number.POSITIVE_INFINITY)) {
-      const isSearchOver =
-        search !== undefined &&
-        next !== null &&
-        (scanned.scannedBytes >= maxSearchBytes || clock.now() > deadlineMs);
-      // Report the page as truncated only after seeing a record that does not fit.
-      if (isSearchOver || records.length >= count || responseBytes > maxResponseBytes)
-        return { records, next, ...scanned, isTruncated: true };
-      const parts = {
-        key: cursor.key(),
-        value: cursor.value(),
-        headers: cursor.headers(maxDecodedHeaders),
-      };
-      if (search === undefined || matches(parts, search)) {
-        const view = toRecordView(partition, cursor, parts.headers);
-        records.push(view);
-        responseBytes += JSON.stringify(view).length;
-      }
-      const bytes = [parts, ...parts.headers].reduce(
-        (sum, { key, value }) => sum + (key?.length ?? 0) + (value?.length ?? 0),
-        0,
-      );
-      next = String(cursor.offset + 1);
-      scanned.scannedRecords++;
-      scanned.scannedBytes += bytes;
-      if (search !== undefined)
-        await throttle.take(bytes + itemOverheadBytes * (1 + parts.headers.length));
-      if (lane.mustYield()) await lane.yield();
-    }
-  }
-  return { records, next, ...scanned, isTruncated: false };
+interface PageContext {
+  readonly client: Client;
+  readonly query: RecordsQuery;
+  readonly open: OpenBatch;
+  readonly clock: Clock;
+  readonly throttle: TokenBucket;
+  readonly signal: AbortSignal;
 }
 
-function matches(
-  record: { key: Buffer | null; value: Buffer | null; headers: readonly RecordHeader[] },
-  { text, bytes, scopes }: Search,
-): boolean {
-  return scopes.some((scope) =>
-    scope === 'key' || scope === 'value'
-      ? record[scope]?.includes(bytes)
-      : record.headers.some(({ key, value }) => key.includes(text) || value?.includes(bytes)),
-  );
+/** The matches in a range of offsets, oldest first. */
+interface Window {
+  readonly matches: RecordView[];
+  oldestMs: number | undefined;
+}
+
+/** One request for records, with its budget of work. */
+class PageRead {
+  readonly #context: PageContext;
+  readonly #scanned = { scannedRecords: 0, scannedBytes: 0, skippedRecords: 0 };
+  /** Only a search costs anything. */
+  #cost = 0;
+  #deadlineMs = Infinity;
+
+  constructor(context: PageContext) {
+    this.#context = context;
+  }
+
+  async run(): Promise<RecordsResponse> {
+    const { query, throttle } = this.#context;
+    if (query.search !== undefined) await throttle.take(0);
+    const page = query.before === undefined ? this.#forwards() : this.#backwards(query.before);
+    return { ...(await page), ...this.#scanned };
+  }
+
+  get #isSpent(): boolean {
+    return this.#cost >= maxSearchBytes || this.#context.clock.now() > this.#deadlineMs;
+  }
+
+  async #forwards() {
+    const { from, count } = this.#context.query;
+    const records: RecordView[] = [];
+    let responseBytes = 0;
+    let next: string | null = null;
+    const isComplete = await this.#scan(from, 'latest', (cursor) => {
+      // Report the page as truncated only after seeing a record that does not fit.
+      if (next !== null && this.#isSpent) return false;
+      if (records.length >= count || responseBytes > maxResponseBytes) return false;
+      const view = this.#examine(cursor);
+      if (view !== undefined) responseBytes += JSON.stringify(view).length;
+      if (view !== undefined) records.push(view);
+      next = String(cursor.offset + 1);
+      return true;
+    });
+    return { records, next, isTruncated: !isComplete };
+  }
+
+  /** Returns the newest matches first. It always gets past at least one offset. */
+  async #backwards(before: number | 'end') {
+    const { count } = this.#context.query;
+    const [start, logEnd] = await this.#logRange();
+    const end = before === 'end' ? logEnd : Math.min(before, logEnd);
+    const found: RecordView[] = [];
+    let [next, size] = [end, firstWindow];
+    let oldestMs: number | undefined;
+    while (next > start && found.length < count && !(next < end && this.#isSpent)) {
+      const [from, costBefore] = [Math.max(start, next - size), this.#cost];
+      const window = await this.#readWindow(from, next);
+      if (window === undefined && next < end) break;
+      if (window === undefined) {
+        size = Math.ceil((next - from) / windowGrowth);
+        [this.#cost, this.#deadlineMs] = [0, Infinity];
+        continue;
+      }
+      const affordable = ((maxSearchBytes - this.#cost) / (this.#cost - costBefore || 1)) * size;
+      size = Math.floor(Math.min(size * windowGrowth, 0.9 * affordable));
+      found.push(...window.matches.reverse());
+      [next, oldestMs] = [from, window.oldestMs ?? oldestMs];
+      if (size < firstWindow) break;
+    }
+    const records = takeWithinLimits(found, count);
+    const last = records.at(-1);
+    // A window drops its older matches, so a full page ends at its last one.
+    if (last !== undefined && (records.length === count || records.length < found.length))
+      [next, oldestMs] = [Number(last.offset), last.timestamp];
+    return { records, next: String(next), oldestMs, isTruncated: next > start };
+  }
+
+  /** Returns undefined, and counts no record as examined, if the budget ends first. */
+  async #readWindow(from: number, to: number): Promise<Window | undefined> {
+    const window: Window = { matches: [], oldestMs: undefined };
+    const before = { ...this.#scanned };
+    const isComplete = await this.#scan(
+      { offset: BigInt(from) },
+      { offset: BigInt(to) },
+      (cursor) => {
+        if (window.oldestMs !== undefined && this.#isSpent) return false;
+        window.oldestMs ??= cursor.timestamp;
+        const view = this.#examine(cursor);
+        if (view !== undefined && window.matches.push(view) > this.#context.query.count)
+          window.matches.shift();
+        return true;
+      },
+    );
+    if (!isComplete) Object.assign(this.#scanned, before);
+    return isComplete ? window : undefined;
+  }
+
+  async #logRange(): Promise<readonly [start: number, end: number]> {
+    const { client, query, signal } = this.#context;
+    const { context } = client;
+    await awaitTopic(context, query.topic, { partition: query.partition, signal });
+    const topic = context.metadata.view.topicsByName.get(query.topic);
+    if (topic === undefined)
+      throw new HighwaterError('UNKNOWN_TOPIC', `topic "${query.topic}" was deleted`);
+    selectPartitions(topic, query.partition);
+    const target = { context, topic, partition: partitionNumber(query.partition), signal };
+    const [start, end] = await Promise.all([
+      resolveStart(target, 'earliest'),
+      resolveStart(target, 'latest'),
+    ]);
+    return [start.offset, end.offset];
+  }
+
+  /** Visits the records in time slices, until `visit` returns false. Returns whether it reached the end. */
+  async #scan(
+    from: ReadStart,
+    to: ReadEnd,
+    visit: (cursor: RecordCursor) => boolean,
+  ): Promise<boolean> {
+    const { client, query, open, clock, throttle, signal } = this.#context;
+    const lane = schedulerOf(clock).background;
+    for await (const batch of readBatches(client, { ...query, from }, signal, to)) {
+      if (query.search !== undefined)
+        this.#deadlineMs = Math.min(this.#deadlineMs, clock.now() + maxSearchMs);
+      const cursor = await open(batch);
+      while (cursor.next() && cursor.offset < (batch.place.to ?? Infinity)) {
+        const costBefore = this.#cost;
+        if (!visit(cursor)) return false;
+        if (query.search !== undefined) await throttle.take(this.#cost - costBefore);
+        if (lane.mustYield()) await lane.yield();
+      }
+    }
+    return true;
+  }
+
+  /** Returns the record if it matches. */
+  #examine(cursor: RecordCursor): RecordView | undefined {
+    const { partition, search } = this.#context.query;
+    const { kind, cost } = search?.judge(cursor) ?? { kind: 'match', cost: 0 };
+    this.#cost += cost;
+    this.#scanned.scannedRecords++;
+    this.#scanned.scannedBytes += cursor.byteLength;
+    if (kind === 'too-large') this.#scanned.skippedRecords++;
+    return kind === 'match' ? toRecordView(partition, cursor) : undefined;
+  }
+}
+
+function takeWithinLimits(records: readonly RecordView[], count: number): RecordView[] {
+  let bytes = 0;
+  return records.slice(0, count).filter((record) => {
+    const fits = bytes <= maxResponseBytes;
+    bytes += JSON.stringify(record).length;
+    return fits;
+  });
 }
 
 /** Returns a cursor at the record that the `topic`, `partition` and `offset` fields name. */
@@ -244,11 +345,8 @@ export function deadLetterSource(headers: readonly RecordHeader[]): TopicPartiti
     : undefined;
 }
 
-function toRecordView(
-  partition: number,
-  record: RecordCursor,
-  headers: readonly RecordHeader[],
-): RecordView {
+function toRecordView(partition: number, record: RecordCursor): RecordView {
+  const headers = record.headers(maxDecodedHeaders);
   return {
     partition,
     source: deadLetterSource(headers)?.topic ?? null,

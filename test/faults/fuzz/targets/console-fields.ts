@@ -9,7 +9,8 @@ export const consoleFieldsTarget: FuzzTarget = {
   name: 'console-fields',
   async seeds() {
     return [
-      'topic=a&partition=1&from=@17&count=9&search=x&in=key',
+      'topic=a&partition=1&from=@17&count=9&search=x&key=k',
+      'topic=a&before=end&where=value.a[0]["b"] >= 1.5 and header.h contains "x"',
       'topic=a&from=3&headers=a%3Db%0Ac%3D',
     ].map((text) => Buffer.from(text));
   },

@@ -172,28 +172,6 @@ describe('console record page memory', () => {
 });
 
 describe('console record search', () => {
-  it('matches only the chosen part of a record', async () => {
-    const cluster = new FakeCluster();
-    cluster.createTopic('orders');
-    const client = await cluster.connect();
-    for (const record of [
-      { key: 'a pin' },
-      { value: 'pins' },
-      { headers: { h: 'pin' } },
-      { value: 'hay' },
-    ])
-      await cluster.run(client.producer().send({ topic: 'orders', ...record }));
-    const found = [];
-    for (const scope of ['', 'key', 'value', 'header']) {
-      const { records } = await cluster.run(
-        page(client, `from=0&search=pin&in=${scope}`, cluster.clientClock),
-      );
-      found.push(records.map(({ offset }) => offset).join());
-    }
-    expect(found).toEqual(['0,1,2', '0', '1', '2']);
-    await cluster.close();
-  });
-
   it('stops at its byte limit and reports where to continue', async () => {
     const cluster = new FakeCluster();
     cluster.createTopic('orders');

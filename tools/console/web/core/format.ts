@@ -41,6 +41,7 @@ export function plural(value: number, singular: string, pluralForm = `${singular
 
 /** Formats a group's total lag. Null entries are partitions whose lag is unknown. */
 export function formatGroupLag(lags: readonly (string | null)[]): string {
+  if (lags.length === 0) return 'nothing committed';
   const known = lags.reduce((sum, lag) => sum + Number(lag ?? 0), 0);
   const text = `${plural(known, 'record')} behind`;
   if (!lags.includes(null)) return text;

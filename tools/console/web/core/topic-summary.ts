@@ -15,8 +15,8 @@ export interface TopicSummary extends TopicRow {
   readonly replicas: number;
   /** The health of the worst partition. */
   health: Health;
-  /** Committed offsets. A compacted topic may hold fewer records. */
-  records: number | undefined;
+  /** From the start of each log to its high watermark. Transaction markers and compacted records count too. */
+  offsets: number | undefined;
   /** All replicas together. */
   sizeBytes?: number;
   /** Only for a tiered topic. */
@@ -41,15 +41,15 @@ export function summarizeTopics(
       partitions: 0,
       replicas: view.row.replicas.length,
       health,
-      records: 0,
+      offsets: 0,
     };
     topics.set(topic.name, topic);
     topic.partitions++;
     if (healthWorstFirst.indexOf(health) < healthWorstFirst.indexOf(topic.health))
       topic.health = health;
-    if (topic.records !== undefined)
-      topic.records =
-        progress && topic.records + Math.max(0, progress.watermark - progress.logStart);
+    if (topic.offsets !== undefined)
+      topic.offsets =
+        progress && topic.offsets + Math.max(0, progress.watermark - progress.logStart);
   }
   if (usage !== undefined) addUsage(topics, usage, previous ?? usage);
   return [...topics.values()];

@@ -259,7 +259,8 @@ function topicsOf({ partitions }: GroupView): string[] {
 }
 
 function totalLag({ partitions }: GroupView): number | undefined {
-  if (partitions.some(({ lagRecords }) => lagRecords === null)) return undefined;
+  if (partitions.length === 0 || partitions.some(({ lagRecords }) => lagRecords === null))
+    return undefined;
   return partitions.reduce((sum, { lagRecords }) => sum + Number(lagRecords), 0);
 }
 

@@ -57,7 +57,11 @@ export function TopicPage({
       actions={!summary.isInternal && actions}
     >
       <dl class="tiles">
-        <Tile name="Records" value={formatKnown(summary.records, formatCount)} />
+        <Tile
+          name="Offsets"
+          value={formatKnown(summary.offsets, formatCount)}
+          note="with transaction markers"
+        />
         <Tile name="Size on disk" value={formatKnown(summary.sizeBytes, formatBytes)} />
         {summary.remoteBytes !== undefined && (
           <Tile name="Size in bucket" value={formatBytes(summary.remoteBytes)} />

@@ -22,7 +22,7 @@ const columns: readonly Column<TopicSummary>[] = [
   { title: 'Health', cell: ({ health }) => <HealthPill health={health} /> },
   numberColumn('Partitions', (topic) => topic.partitions),
   numberColumn('Replicas', (topic) => topic.replicas),
-  numberColumn('Records', (topic) => topic.records),
+  numberColumn('Offsets', (topic) => topic.offsets),
   numberColumn('Size on disk', (topic) => topic.sizeBytes, formatBytes),
   numberColumn('Size in bucket', (topic) => topic.remoteBytes, formatBytes),
   numberColumn('Records/s', (topic) => topic.recordsIn, formatCompact),

@@ -1,5 +1,7 @@
 /** The record browser. Its query lives in the URL, so any position or search can be shared. */
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
+import { maxFilteredJsonBytes } from '../../messages.ts';
+import { FilterError, maxFilterLength, parseFilter } from '../../record-filter.ts';
 import { withQuery } from '../api.ts';
 import {
   Choice,
@@ -13,32 +15,68 @@ import { Empty, Loading, Problem } from '../components/layout.tsx';
 import { formatBytes, formatCount, plural } from '../core/format.ts';
 import { href, queryValue, setQuery } from '../route.ts';
 import { store } from '../store.ts';
-import { RecordScan, type ScanQuery } from './record-scan.ts';
+import { isSearch, RecordScan, type ScanQuery } from './record-scan.ts';
 import { RecordTable, SendBack } from './record-table.tsx';
 
-const scopes = [
-  ['', 'Anywhere'],
-  ['key', 'Key'],
-  ['value', 'Value'],
-  ['header', 'Headers'],
-] as const;
-
 export function RecordBrowser({ topic, partition }: Pick<ScanQuery, 'topic' | 'partition'>) {
-  const search = queryValue('search');
-  const start = queryValue('from') || 'latest';
-  // A search runs forwards, so it would find nothing from the newest record.
-  const from = search !== '' && start === 'latest' ? 'earliest' : start;
   const query = {
     topic,
     partition,
-    from,
-    search,
-    in: queryValue('in'),
+    from: queryValue('from') || 'latest',
+    key: queryValue('key'),
+    where: queryValue('where'),
+    search: queryValue('search'),
     replica: queryValue('replica'),
   };
-  const isTail = queryValue('tail') !== '';
   const queryKey = JSON.stringify(query);
   const [reloads, setReloads] = useState(0);
+  const mistake = findMistake(query.where);
+  return (
+    <section class="panel stack" aria-label="Records">
+      <QueryForm key={queryKey} query={query} onReload={() => setReloads(reloads + 1)} />
+      {mistake ? (
+        <Mistake filter={query.where} error={mistake} />
+      ) : (
+        <Results query={query} reloads={reloads} />
+      )}
+    </section>
+  );
+}
+
+function findMistake(filter: string): FilterError | undefined {
+  try {
+    parseFilter(filter);
+    return undefined;
+  } catch (caught) {
+    if (caught instanceof FilterError) return caught;
+    throw caught;
+  }
+}
+
+function Mistake({ filter, error }: { readonly filter: string; readonly error: FilterError }) {
+  const [, before, wrong, after] =
+    new RegExp(`^(.{${error.position}})(\\S*)(.*)$`, 's').exec(filter) ?? [];
+  return (
+    <div class="stack" id="filter-mistake">
+      <Problem text={`${error.message}.`} />
+      <code>
+        {before}
+        <mark>{wrong || ' '}</mark>
+        {after}
+      </code>
+      <p class="muted">
+        Write conditions such as <code>value.status = paid</code>,{' '}
+        <code>value.items[0].count &gt; 2</code> or <code>header.source contains "web shop"</code>,
+        joined by <code>and</code>.
+      </p>
+    </div>
+  );
+}
+
+function Results({ query, reloads }: { readonly query: ScanQuery; readonly reloads: number }) {
+  const { topic } = query;
+  const isTail = queryValue('tail') !== '';
+  const queryKey = JSON.stringify(query);
   const [, redraw] = useState({});
   const scan = useMemo(() => new RecordScan(query, () => redraw({})), [queryKey, isTail, reloads]);
   useLayoutEffect(() => {
@@ -48,8 +86,7 @@ export function RecordBrowser({ topic, partition }: Pick<ScanQuery, 'topic' | 'p
   const { records, state, errors } = scan;
   const [failure] = errors;
   return (
-    <section class="panel stack" aria-label="Records">
-      <QueryForm key={queryKey} query={query} onReload={() => setReloads(reloads + 1)} />
+    <>
       <div class="bar">
         <span class="muted" id="scan-status">
           {describeScan(scan, query)}
@@ -66,7 +103,7 @@ export function RecordBrowser({ topic, partition }: Pick<ScanQuery, 'topic' | 'p
           )}
           {(state === 'more' || state === 'cancelled') && (
             <button type="button" onClick={() => void scan.nextPage()}>
-              {search === '' ? 'Next' : 'Continue search'}
+              {isSearch(query) ? 'Continue search' : 'Next'}
             </button>
           )}
           <button
@@ -79,6 +116,13 @@ export function RecordBrowser({ topic, partition }: Pick<ScanQuery, 'topic' | 'p
         </div>
       </div>
       <Problem text={failure && `Cannot read ${plural(errors.size, 'partition')}: ${failure[1]}`} />
+      {scan.skippedRecords > 0 && (
+        <p class="muted">
+          The filter left out {plural(scan.skippedRecords, 'value')} of over{' '}
+          {maxFilteredJsonBytes / 1024} KiB, whose fields it cannot read. Search them for text
+          instead.
+        </p>
+      )}
       {records.length > 0 ? (
         <RecordTable topic={topic} records={records} />
       ) : state === 'reading' ? (
@@ -86,22 +130,21 @@ export function RecordBrowser({ topic, partition }: Pick<ScanQuery, 'topic' | 'p
       ) : (
         !failure && <Empty>{isTail ? 'Waiting for records…' : 'No records found.'}</Empty>
       )}
-    </section>
+    </>
   );
 }
 
-function describeScan(scan: RecordScan, { search, from }: ScanQuery): string {
+function describeScan(scan: RecordScan, query: ScanQuery): string {
   const states = {
     reading: 'reading…',
     tailing: 'following the newest',
     cancelled: 'cancelled',
     more: 'more available',
-    end: from === 'latest' ? 'newest first' : 'end reached',
+    end: query.from === 'latest' ? 'newest first' : 'end reached',
   };
-  const found =
-    search === ''
-      ? plural(scan.records.length, 'record')
-      : `${plural(scan.records.length, 'match', 'matches')}, ${formatCount(scan.scannedRecords)} searched (${formatBytes(scan.scannedBytes)})`;
+  const found = !isSearch(query)
+    ? plural(scan.records.length, 'record')
+    : `${plural(scan.records.length, 'match', 'matches')}, ${formatCount(scan.scannedRecords)} searched (${formatBytes(scan.scannedBytes)})`;
   return `${found}, ${states[scan.state]}`;
 }
 
@@ -116,11 +159,12 @@ function QueryForm({
     .filter(({ state }) => state !== 'controller')
     .map(({ id }) => [String(id), `Node ${id}`] as const);
   const submit = (values: FormValues): void => {
-    const { partition = '', search = '', in: scope = '', replica = '' } = values;
+    const { partition = '', key = '', where = '', search = '', replica = '' } = values;
     location.hash = withQuery(href('records', query.topic, partition), {
       from: readPosition(values),
+      key,
+      where,
       search,
-      in: scope,
       replica,
       tail: queryValue('tail'),
     });
@@ -147,17 +191,27 @@ function QueryForm({
       <Field label="Read from">
         <Choice name="replica" options={[['', 'Leader'], ...brokers]} initial={query.replica} />
       </Field>
-      <Field label="Search">
+      <Field label="Key">
+        <input name="key" type="search" placeholder="Exact key" defaultValue={query.key} />
+      </Field>
+      <Field label="Filter">
+        <input
+          name="where"
+          type="search"
+          maxLength={maxFilterLength}
+          placeholder="value.status = paid and header.source = web"
+          spellcheck={false}
+          defaultValue={query.where}
+        />
+      </Field>
+      <Field label="Text">
         <input
           name="search"
           type="search"
           maxLength={200}
-          placeholder="Exact text"
+          placeholder="Anywhere"
           defaultValue={query.search}
         />
-      </Field>
-      <Field label="Search in">
-        <Choice name="in" options={scopes} initial={query.in} />
       </Field>
       <button type="submit">Go</button>
     </form>

@@ -3,15 +3,20 @@
  * state, so the scan holds a cursor for each partition and merges the pages by time.
  */
 import type { RecordsResponse, RecordView } from '../../messages.ts';
-import { ApiError, describeError, fetchJson, withQuery } from '../api.ts';
+import { ApiError, describeError, type Fields, fetchJson, withQuery } from '../api.ts';
 import type { ReplicaProgress } from '../core/cluster-state.ts';
+import { NewestMatches } from '../core/newest-matches.ts';
 import { partitionProgress } from '../core/partition-health.ts';
 import { store } from '../store.ts';
 
 /** Empty fields have their default: all partitions, the leader, no search. */
 export type ScanQuery = Readonly<
-  Record<'topic' | 'partition' | 'from' | 'search' | 'in' | 'replica', string>
+  Record<'topic' | 'partition' | 'from' | 'key' | 'where' | 'search' | 'replica', string>
 >;
+
+export function isSearch({ key, where, search }: ScanQuery): boolean {
+  return key + where + search !== '';
+}
 
 const pageSize = 50;
 const maxTailRecords = 200;
@@ -20,28 +25,38 @@ const maxFetchedRecords = 2_000;
 /** Leaves some of the browser's six connections for the feed and other requests. */
 const concurrency = 3;
 const tailMs = 1_000;
-/** A scan pauses at either limit until the user continues it. */
-const maxScanBytes = 256e6;
+/** A scan then pauses until the user continues it. */
 const maxScanMs = 30_000;
 /** The feed's offsets lag a little, so they are used to skip empty partitions only above this. */
 const maxProbedPartitions = 32;
+
+/** The partitions that a page still has to read, and how many records to request at once. */
+interface Round {
+  readonly queue: [number, ReplicaProgress | undefined][];
+  readonly count: number;
+  readonly isOver: () => boolean;
+}
 
 export class RecordScan {
   records: readonly RecordView[] = [];
   state: 'reading' | 'tailing' | 'cancelled' | 'more' | 'end' = 'reading';
   scannedRecords = 0;
   scannedBytes = 0;
+  skippedRecords = 0;
   /** By partition. The other partitions are still shown. */
   readonly errors = new Map<number, string>();
   readonly #query: ScanQuery;
   readonly #onChange: () => void;
   readonly #cursors = new Map<number, number>();
   readonly #finished = new Set<number>();
+  /** Set for a search from the newest record. */
+  readonly #newest: NewestMatches | undefined;
   #abort = new AbortController();
 
   constructor(query: ScanQuery, onChange: () => void) {
     this.#query = query;
     this.#onChange = onChange;
+    if (isSearch(query) && query.from === 'latest') this.#newest = new NewestMatches();
   }
 
   /** How far the scan has come, from 0 to 1. */
@@ -50,10 +65,13 @@ export class RecordScan {
     let done = 0;
     for (const [partition, log] of logs) {
       const { logStart = 0, watermark = 0 } = log ?? {};
-      const read = (this.#cursors.get(partition) ?? logStart) - logStart;
+      const cursor = this.#cursors.get(partition);
+      const read = this.#newest
+        ? watermark - (cursor ?? watermark)
+        : (cursor ?? logStart) - logStart;
       done += this.#finished.has(partition)
         ? 1
-        : Math.min(1, read / Math.max(1, watermark - logStart));
+        : Math.min(1, Math.max(0, read) / Math.max(1, watermark - logStart));
     }
     return done / Math.max(1, logs.size);
   }
@@ -62,48 +80,64 @@ export class RecordScan {
     this.#abort.abort();
   }
 
-  /** Replaces the records with the next page. */
+  /** Replaces the records with the next page. A search from the newest record adds to them instead. */
   async nextPage(): Promise<void> {
     this.#abort = new AbortController();
     const { signal } = this.#abort;
-    const { search, from } = this.#query;
     const logs = this.#logs();
     const queue = [...logs].filter(
       ([partition, log]) =>
         !this.#finished.has(partition) &&
         (logs.size <= maxProbedPartitions || log === undefined || log.watermark > log.logStart),
     );
+    const wanted = queue.map(([partition]) => partition);
     const count = Math.min(pageSize, Math.ceil(maxFetchedRecords / queue.length));
     const deadlineMs = Date.now() + maxScanMs;
-    const maxBytes = this.scannedBytes + maxScanBytes;
-    const isFull = (): boolean =>
-      signal.aborted ||
-      Date.now() > deadlineMs ||
-      this.scannedBytes > maxBytes ||
-      (search !== '' && this.records.length >= pageSize);
-    const pages: RecordView[][] = [];
-    const wanted = queue.map(([partition]) => partition);
-    this.records = [];
+    const round = { queue, count, isOver: () => signal.aborted || Date.now() > deadlineMs };
+    this.#newest?.extend(pageSize);
+    this.records = this.#newest?.records ?? [];
     this.state = 'reading';
     this.#onChange();
+    await (this.#newest ? this.#readBackwards(round, this.#newest) : this.#readForwards(round));
+    const isAtEnd =
+      wanted.every((partition) => this.#finished.has(partition)) && !this.#newest?.hasMore;
+    this.state = signal.aborted ? 'cancelled' : isAtEnd ? 'end' : 'more';
+    this.#onChange();
+  }
+
+  async #readForwards({ queue, count, isOver }: Round): Promise<void> {
+    const { from } = this.#query;
+    const isSearching = isSearch(this.#query);
+    const isFull = () => isOver() || (isSearching && this.records.length >= pageSize);
+    const pages: RecordView[][] = [];
     await drain(queue, isFull, async ([partition, log]) => {
       const start = String(this.#cursors.get(partition) ?? from);
       const isDeleted = log !== undefined && Number(start) < log.logStart;
-      const page = await this.#read(partition, isDeleted ? 'earliest' : start, count);
+      const page = await this.#read(partition, { from: isDeleted ? 'earliest' : start, count });
       if (page === undefined) return;
       if (!page.isTruncated) this.#finished.add(partition);
-      else if (search !== '') queue.push([partition, log]);
-      if (search === '') pages.push([...page.records]);
-      else this.records = [...this.records, ...page.records].sort(byTime);
+      else if (isSearching) queue.push([partition, log]);
+      if (isSearching) this.records = [...this.records, ...page.records].sort(byTime);
+      else pages.push([...page.records]);
     });
-    if (search === '')
+    if (!isSearching)
       this.records = from === 'latest' ? newest(pages.flat(), pageSize) : this.#takeOldest(pages);
-    this.state = signal.aborted
-      ? 'cancelled'
-      : wanted.every((partition) => this.#finished.has(partition))
-        ? 'end'
-        : 'more';
-    this.#onChange();
+  }
+
+  async #readBackwards({ queue, count, isOver }: Round, matches: NewestMatches): Promise<void> {
+    await drain(queue, isOver, async ([partition, log]) => {
+      if (!matches.needs(partition)) return;
+      const page = await this.#read(partition, {
+        before: this.#cursors.get(partition) ?? 'end',
+        count,
+      });
+      if (page === undefined) return;
+      if (page.isTruncated) queue.push([partition, log]);
+      else this.#finished.add(partition);
+      matches.add(partition, page);
+      this.records = matches.records;
+      this.#onChange();
+    });
   }
 
   /** Shows new records until cancelled. It skips ahead on a busy topic, unless it is searching. */
@@ -124,11 +158,11 @@ export class RecordScan {
   async #tailPartition(partition: number, log: ReplicaProgress | undefined): Promise<void> {
     if (log === undefined) return;
     const cursor = this.#cursors.get(partition);
-    const recent = cursor === undefined || this.#query.search === '' ? log.watermark - pageSize : 0;
+    const recent = cursor === undefined || !isSearch(this.#query) ? log.watermark - pageSize : 0;
     const from = Math.max(log.logStart, cursor ?? 0, recent);
     this.#cursors.set(partition, from);
     if (from >= log.watermark) return;
-    const page = await this.#read(partition, String(from), maxTailRecords);
+    const page = await this.#read(partition, { from, count: maxTailRecords });
     this.records = newest([...this.records, ...(page?.records ?? [])], maxTailRecords);
   }
 
@@ -149,20 +183,17 @@ export class RecordScan {
     return taken;
   }
 
-  async #read(
-    partition: number,
-    from: string,
-    count: number,
-  ): Promise<RecordsResponse | undefined> {
+  async #read(partition: number, range: Fields): Promise<RecordsResponse | undefined> {
     const { signal } = this.#abort;
     try {
       const page = await fetchJson<RecordsResponse>(
-        withQuery('/api/records', { ...this.#query, partition, from, count }),
+        withQuery('/api/records', { ...this.#query, partition, ...range }),
         signal,
       );
       if (page.next !== null) this.#cursors.set(partition, Number(page.next));
       this.scannedRecords += page.scannedRecords;
       this.scannedBytes += page.scannedBytes;
+      this.skippedRecords += page.skippedRecords;
       this.errors.delete(partition);
       return page;
     } catch (error) {

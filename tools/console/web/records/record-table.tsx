@@ -99,6 +99,11 @@ function Details({ topic, record }: RecordProps) {
         </span>
         <div class="actions">
           <a href={withQuery(href('records', topic, partition), { from: offset })}>Link</a>
+          {record.key?.form === 'text' && !record.key.isTruncated && (
+            <a href={withQuery(href('records', topic), { key: record.key.shown })}>
+              All with this key
+            </a>
+          )}
           {value?.isTruncated && full === undefined && (
             <button type="button" aria-busy={isBusy} onClick={() => run(showFull)}>
               Show full value

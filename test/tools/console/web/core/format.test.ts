@@ -6,6 +6,6 @@ describe('formatGroupLag', () => {
     expect(formatGroupLag(['2', '1000'])).toBe('1,002 records behind');
     expect(formatGroupLag(['2', null])).toBe('at least 2 records behind');
     expect(formatGroupLag(['0', null])).toBe('lag unknown');
-    expect(formatGroupLag([])).toBe('0 records behind');
+    expect(formatGroupLag([])).toBe('nothing committed');
   });
 });
