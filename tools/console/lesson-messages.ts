@@ -71,6 +71,7 @@ export type Fact =
   | Message
   | Arrival
   | Totals
+  | Read
   | PartitionState
   | ReplicaState
   | LogReport
@@ -205,6 +206,16 @@ export interface Totals extends Timed<'totals'> {
   readonly read: number;
   /** They were acknowledged, and a later leader lacks them, or every replica does. */
   readonly lost: number;
+}
+
+/** The lab's consumer has read the whole log once. */
+interface Read extends Timed<'read'> {
+  readonly readFrom: 'leader' | number;
+  readonly consistency: string;
+  readonly names: readonly string[];
+  /** The records that it lacks, although they were acknowledged before it began. */
+  readonly missed: readonly string[];
+  readonly tookMs: number;
 }
 
 /** The metadata that the controllers have committed. */

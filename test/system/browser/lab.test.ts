@@ -8,7 +8,9 @@ import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { packagePath, packageVersion } from '../../../proto/runtime/node/package-files.ts';
 import { labLimits, type Scenario } from '../../../tools/demo/lab/messages.ts';
+import { challenges } from '../../../tools/demo/lab/page/core/challenges.ts';
 import { chapters } from '../../../tools/demo/lab/page/core/chapters.ts';
+import { hiddenIn, wordsOf } from '../../../tools/demo/lab/page/core/reveal.ts';
 import { encodeScenario } from '../../../tools/demo/lab/page/core/scenarios.ts';
 import { defaultScenario, parseScenario } from '../../../tools/demo/lab/scenario.ts';
 import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
@@ -46,6 +48,21 @@ async function stepUntil(page: Page, text: RegExp): Promise<void> {
     if (text.test(await page.locator('.lab-why').innerText())) return;
   }
   throw new Error(`no event matches ${text}:\n${await page.locator('.story').innerText()}`);
+}
+
+/** Does what one sentence of a challenge's solution says. */
+async function follow(page: Page, sentence: string): Promise<void> {
+  const [, verb, object = ''] =
+    /^(Press|Select|Set|Wait for the event|Nothing) (.*)\.$/.exec(sentence) ?? [];
+  if (verb === 'Press') await press(page, object);
+  else if (verb === 'Select') {
+    const text = object.includes('★') ? '★' : object;
+    await page.locator('.party', { hasText: text }).locator('.party-name').click({ force: true });
+  } else if (verb === 'Set') {
+    const [, name = '', label = ''] = /^(.*?) to (.*)$/.exec(object) ?? [];
+    await page.getByRole('combobox', { name, exact: true }).selectOption({ label });
+  } else if (verb === 'Wait for the event') await expectText(page, '.story', object.slice(1, -1));
+  else expect(verb, sentence).toBe('Nothing');
 }
 
 async function repair(page: Page): Promise<void> {
@@ -122,6 +139,7 @@ describe.skipIf(browserPath === undefined)('the lab', { timeout: 240_000 }, () =
       await settle(page);
       await perform(page, 'Skip ahead');
       await expectText(page, '.question', question);
+      await saveScreenshot(page, `lab-${name}-question`);
       await page.locator('.question button').first().click();
       // The chapter plays on by itself. The key pauses it, unless it has ended already.
       await page.keyboard.press('ArrowLeft');
@@ -129,6 +147,8 @@ describe.skipIf(browserPath === undefined)('the lab', { timeout: 240_000 }, () =
       await perform(page, 'Skip ahead');
       await expectText(page, '.result .verdict', /You were right|It went differently/);
       expect(await page.locator('main').innerText()).not.toMatch(/undefined|NaN|\*/);
+      for (const detail of hiddenIn(chapters, name))
+        expect(await page.locator('main').innerText()).not.toMatch(wordsOf[detail]);
       await saveScreenshot(page, `lab-${name}`);
       await page.locator('.result').getByRole('link').click();
     }
@@ -138,6 +158,24 @@ describe.skipIf(browserPath === undefined)('the lab', { timeout: 240_000 }, () =
     await page.getByRole('link', { name: 'Continue the course' }).waitFor();
     expect(await page.locator('[data-finished="true"]').count()).toBe(chapters.length);
   });
+
+  it.for(challenges)(
+    'solves the challenge "$title" by doing what its solution says',
+    async ({ name, hints }) => {
+      const page = await open(`#challenge/${name}`);
+      await page.getByRole('combobox', { name: 'Speed' }).selectOption({ label: 'Brisk' });
+      for (const _ of hints) await press(page, 'Show a hint');
+      await press(page, 'Show the solution');
+      const steps = await page
+        .getByRole('list', { name: 'Solution' })
+        .getByRole('listitem')
+        .allInnerTexts();
+      await saveScreenshot(page, `lab-challenge-${name}`);
+      for (const sentence of steps.flatMap((step) => step.split(/(?<=\.) /)))
+        await follow(page, sentence);
+      await expectText(page, '.guide', 'Solved');
+    },
+  );
 
   it('ticks off the goals of a challenge as the run meets them', async () => {
     const page = await open('#challenge/shrink');

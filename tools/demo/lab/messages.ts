@@ -8,8 +8,20 @@ import type { NetworkPreset } from '../../testing/network.ts';
 
 export { networkPresets } from '../../testing/network.ts';
 
+export const consistencies = ['any', 'session', 'leader', 'linearizable'] as const;
+
+export interface ReadSettings {
+  readonly readFrom: 'leader' | number;
+  readonly consistency: (typeof consistencies)[number];
+}
+
+/** The two strongest consistencies always go to the leader. */
+export function readsFromLeader({ readFrom, consistency }: ReadSettings): boolean {
+  return readFrom === 'leader' || consistency === 'leader' || consistency === 'linearizable';
+}
+
 /** The choices that can change during a run. */
-export interface LabSettings {
+export interface LabSettings extends ReadSettings {
   readonly acks: 'leader' | 'semi-sync' | 'all';
   readonly minIsr: number;
   readonly flush: 'ack' | 'os';
@@ -22,6 +34,8 @@ export type NodeAction = 'crash' | 'cut-power' | 'freeze' | 'resume' | 'restart'
 /** An action that does not apply, such as freezing a node that is down, is narrated and does nothing. */
 export type Action =
   | { readonly kind: 'send' }
+  /** The consumer reads the whole log once, as the producer's user would. */
+  | { readonly kind: 'read' }
   /** 0 stops the stream. */
   | { readonly kind: 'stream'; readonly perSecond: number }
   /** `restart` starts a node that is down, and first shuts down one that runs. `wipe` leaves it down. */

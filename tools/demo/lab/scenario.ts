@@ -7,12 +7,15 @@ import type { Party } from '../../console/lesson-messages.ts';
 import { type NetworkPreset, networkPresets } from '../../testing/network.ts';
 import {
   type Action,
+  consistencies,
   type LabSettings,
   type Links,
   labLimits,
   type Scenario,
   type TimedAction,
 } from './messages.ts';
+
+const defaultReads = { readFrom: 'leader', consistency: 'session' } as const;
 
 export function defaultScenario(version: string): Scenario {
   const settings: LabSettings = {
@@ -21,6 +24,7 @@ export function defaultScenario(version: string): Scenario {
     flush: 'ack',
     maxLagMs: 1_000,
     network: 'zones',
+    ...defaultReads,
   };
   return { version, seed: 1, brokers: 3, replicas: 3, settings, actions: [] };
 }
@@ -52,7 +56,7 @@ export function parseScenario(text: string): Scenario {
     seed: root.get('seed').integer(0, 2 ** 32 - 1),
     brokers,
     replicas,
-    settings: reader.settings(root.get('settings'), 'all') as LabSettings,
+    settings: { ...defaultReads, ...reader.settings(root.get('settings'), 'all') } as LabSettings,
     actions: root.get('actions').list(0, labLimits.actions).map(timed),
     ...(root.get('endMs').isPresent && {
       endMs: root.get('endMs').number(0, labLimits.durationMs),
@@ -62,6 +66,7 @@ export function parseScenario(text: string): Scenario {
 
 const actionKinds = [
   'send',
+  'read',
   'stream',
   'crash',
   'cut-power',
@@ -96,10 +101,14 @@ class ScenarioReader {
       flush: (field) => field.oneOf(['ack', 'os']),
       maxLagMs: (field) => field.integer(labLimits.minLagMs, labLimits.waitMs),
       network: (field) => field.oneOf(Object.keys(networkPresets) as NetworkPreset[]),
+      readFrom: (field) => field.oneOf(['leader', ...this.#nodes.slice(0, this.#replicas)]),
+      consistency: (field) => field.oneOf(consistencies),
     };
+    // Scenarios of 0.2.0 have no settings for reads.
+    const isRequired = (name: string) => required === 'all' && !(name in defaultReads);
     return Object.fromEntries(
       Object.entries(readers)
-        .filter(([name]) => required === 'all' || settings.get(name).isPresent)
+        .filter(([name]) => isRequired(name) || settings.get(name).isPresent)
         .map(([name, read]) => [name, read(settings.get(name))]),
     );
   }
@@ -110,6 +119,7 @@ class ScenarioReader {
     const wait = (name: string) => field.get(name).number(0, labLimits.waitMs);
     switch (kind) {
       case 'send':
+      case 'read':
       case 'heal-all':
       case 'force-election':
         return { kind };

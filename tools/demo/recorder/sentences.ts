@@ -117,7 +117,10 @@ function describeControllerEvent(
     case 'leadership-transfer-started':
       return ['event', `Leadership starts to move to node ${fields['successor']}.`];
     case 'election-waiting':
-      return ['loss', `The election cannot finish: ${reason}.`];
+      return [
+        'loss',
+        `The election cannot finish: ${reason.replace('ISR or ELR member', 'in-sync or eligible replica')}.`,
+      ];
     default:
       return undefined;
   }
@@ -143,7 +146,8 @@ function describeIsrChange(event: LoggedEvent): Sentence {
       ms &&
         records &&
         `Node ${removed} was ${formatRecords(Number(records))} and ${formatMs(Number(ms))} behind.`,
-      elr.includes(removed) && `Node ${removed} stays eligible to lead.`,
+      elr.includes(removed) &&
+        `Node ${removed} stays eligible to lead, because nothing new is committed while the ISR is this small.`,
     ]
       .filter(Boolean)
       .join(' '),

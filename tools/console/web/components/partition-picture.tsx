@@ -6,8 +6,9 @@
 import { formatCount, plural } from '../core/format.ts';
 import { lostRanges, withoutLost } from '../core/lost-records.ts';
 import { type OffsetScale, scalePosition, spanStyle } from '../core/offset-scale.ts';
-import { replicaRole, roleLabels } from '../core/partition-health.ts';
+import { type ReplicaRole, replicaRole, roleLabels } from '../core/partition-health.ts';
 import {
+  type Detail,
   epochRanges,
   type PartitionScene,
   type ReplicaScene,
@@ -43,13 +44,19 @@ export function PartitionPicture({
         <h3>{name}</h3>
         <span class="muted">{caption || `replica list: ${state.replicas.join(', ')}`}</span>
         <div class="actions">
-          <Pill tone={leader === null ? 'bad' : 'good'}>
-            {leader === null ? 'no leader' : `leader ${leader}`} · epoch {leaderEpoch}
-          </Pill>
-          <Pill tone={isrTone}>
-            ISR: {formatIsr(isr)}
-            {isBelowMinimum && ` · ${plural(isr.length, 'replica')}, minimum ${minInsyncReplicas}`}
-          </Pill>
+          {shows(scene, 'followers') && (
+            <Pill tone={leader === null ? 'bad' : 'good'}>
+              {leader === null ? 'no leader' : `leader ${leader}`}
+              {shows(scene, 'epochs') && ` · epoch ${leaderEpoch}`}
+            </Pill>
+          )}
+          {shows(scene, 'isr') && (
+            <Pill tone={isrTone}>
+              ISR: {formatIsr(isr)}
+              {isBelowMinimum &&
+                ` · ${plural(isr.length, 'replica')}, minimum ${minInsyncReplicas}`}
+            </Pill>
+          )}
         </div>
       </div>
       {scene.replicas.map((replica) => (
@@ -65,6 +72,16 @@ export function PartitionPicture({
       )}
     </section>
   );
+}
+
+function shows({ hidden }: PartitionScene, detail: Detail): boolean {
+  return hidden?.has(detail) !== true;
+}
+
+/** A replica's role, in the words that the picture has introduced. */
+export function roleLabel(scene: PartitionScene, role: ReplicaRole): string {
+  if (!shows(scene, 'followers')) return 'broker';
+  return shows(scene, 'isr') || role === 'leader' ? roleLabels[role] : 'follower';
 }
 
 function formatIsr(isr: readonly number[]): string {
@@ -94,14 +111,14 @@ function ReplicaRow({ scene, scale, replica }: Props & { readonly replica: Repli
       <div class="log-name">
         <span>
           <b>
-            {role === 'leader' && '★ '}Node {node}
+            {role === 'leader' && shows(scene, 'followers') && '★ '}Node {node}
           </b>{' '}
           {condition !== 'running' && (
             <Pill tone={condition === 'starting' ? 'warn' : 'bad'}>{condition}</Pill>
           )}
         </span>
         <span class={isDeposed ? 'bad' : 'muted'}>
-          {isDeposed ? 'still believes it leads' : roleLabels[role]}
+          {isDeposed ? 'still believes it leads' : roleLabel(scene, role)}
         </span>
       </div>
       <LogLane {...{ scene, scale, replica }} />
@@ -114,7 +131,8 @@ function ReplicaRow({ scene, scale, replica }: Props & { readonly replica: Repli
         {truncation ? (
           <span class="bad">truncated at {formatCount(truncation.from)}</span>
         ) : (
-          log && (
+          log &&
+          shows(scene, 'followers') && (
             <span>
               watermark <b>{formatCount(log.watermark)}</b>
             </span>
@@ -130,6 +148,8 @@ export function LogLane({ scene, scale, replica }: Props & { readonly replica: R
   const { role, isSilent } = standingOf(scene, replica);
   const span = (from: number, to: number) => spanOf(scale, from, to);
   const isNamed = scene.recordName !== undefined && scale.to - scale.from <= maxNamedCells;
+  // The records that have since taken the truncated offsets must not look truncated.
+  const gapFrom = Math.max(truncation?.from ?? 0, log?.logEnd ?? 0);
   return (
     <Lane scale={scale} kind={`lane-${role}${isSilent ? ' lane-silent' : ''}`}>
       {log && (
@@ -149,11 +169,15 @@ export function LogLane({ scene, scale, replica }: Props & { readonly replica: R
           ))}
           <i class="bar-uncommitted" style={span(log.watermark, log.logEnd)} />
           <i class="bar-unstored" style={span(log.storedEnd, log.logEnd)} />
-          <i class="bar-watermark" style={{ left: span(log.watermark, 0).left }} />
+          {shows(scene, 'followers') && (
+            <i class="bar-watermark" style={{ left: span(log.watermark, 0).left }} />
+          )}
           {isNamed && <RecordNames scene={scene} scale={scale} log={log} />}
         </>
       )}
-      {truncation && <i class="bar-truncated" style={span(truncation.from, truncation.to)} />}
+      {truncation && gapFrom < truncation.to && (
+        <i class="bar-truncated" style={span(gapFrom, truncation.to)} />
+      )}
     </Lane>
   );
 }
@@ -215,6 +239,21 @@ function LostRow({ scene, scale, epoch }: Props & { readonly epoch: number | nul
               />
             ),
         )}
+        {scene.recordName &&
+          scale.to - scale.from <= maxNamedCells &&
+          lost.map(
+            ({ offset, value }) =>
+              offset !== null && (
+                <i
+                  key={value}
+                  class="record-name"
+                  data-committed
+                  style={spanOf(scale, offset, offset + 1)}
+                >
+                  {value}
+                </i>
+              ),
+          )}
       </Lane>
       <div class="log-offsets">
         <b class="bad">{formatCount(lost.length)} lost</b>
@@ -329,13 +368,18 @@ export function PictureLegend({
   const epochs = [...new Set(logs.flatMap(epochRanges).map(({ epoch }) => epoch))]
     .sort((a, b) => a - b)
     .slice(-epochColors);
+  const isShown = (detail: Detail) => scenes?.every((scene) => shows(scene, detail)) !== false;
+  if (!isShown('followers')) return null;
   const keys = [
-    ...epochs.map((epoch) => [`epoch-${epoch % epochColors}`, `written in epoch ${epoch}`]),
+    ...(isShown('epochs') ? epochs : []).map((epoch) => [
+      `epoch-${epoch % epochColors}`,
+      `written in epoch ${epoch}`,
+    ]),
     ...(scenes ? [] : [['epoch-1', 'committed']]),
     ['key-uncommitted', 'above its watermark'],
     ['key-unstored', 'in memory only'],
     ['key-line', 'high watermark'],
-    ...(scenes ? recordedKeys : []),
+    ...(scenes && isShown('epochs') ? recordedKeys : []),
   ];
   return (
     <p class="legend">

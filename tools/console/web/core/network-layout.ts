@@ -18,27 +18,52 @@ export interface Box extends Point {
   readonly height: number;
 }
 
-export function placeParties(members: Members, width: number, height: number): Box[] {
+/** How long a message takes between two parties. */
+export type Distance = (from: Party, to: Party) => number;
+
+/** Brokers that are this far apart get twice the space between them. */
+export const farMs = 10;
+
+export function placeParties(
+  members: Members,
+  width: number,
+  height: number,
+  distanceMs?: Distance,
+): Box[] {
   const { clients, brokers } = members;
   const controllers = members.controllers.filter((node) => !brokers.includes(node));
   const top = clients.length > 0 ? 18 : -height * 0.3;
-  const bottom = controllers.length > 0 ? height - 36 : height - 30;
+  const bottom = height - (controllers.length > 0 ? 36 : clients.length > 0 ? -height * 0.3 : 30);
   const rows = [
     { row: 'client', parties: clients, y: top, share: 0.6, tall: 32 },
     { row: 'broker', parties: brokers, y: top + (bottom - top) * 0.4, share: 1, tall: 46 },
     { row: 'controller', parties: controllers, y: bottom, share: 0.85, tall: 38 },
   ] as const;
   return rows.flatMap(({ row, parties, y, share, tall }) => {
-    const spacing = (width * share) / parties.length;
+    const slots = slotsOf(
+      parties,
+      row === 'broker' && parties.length <= 3 ? distanceMs : undefined,
+    );
+    const lastSlot = slots.at(-1) ?? 0;
+    const spacing = (width * share) / (lastSlot + 1);
     return parties.map((party, column) => ({
       party,
       row,
       column,
-      x: width / 2 + (column - (parties.length - 1) / 2) * spacing,
+      x: width / 2 + ((slots[column] ?? 0) - lastSlot / 2) * spacing,
       y,
       width: Math.min(row === 'client' ? 96 : 116, spacing - (spacing > 110 ? 30 : 6)),
       height: tall,
     }));
+  });
+}
+
+function slotsOf(parties: readonly Party[], distanceMs: Distance | undefined): number[] {
+  let slot = 0;
+  return parties.map((party, column) => {
+    const previous = parties[column - 1];
+    if (previous !== undefined) slot += (distanceMs?.(previous, party) ?? 0) >= farMs ? 2 : 1;
+    return slot;
   });
 }
 

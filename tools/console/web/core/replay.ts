@@ -29,6 +29,9 @@ export type ShownLog = Pick<
   'leadingEpoch' | 'logEnd' | 'storedEnd' | 'watermark' | 'epochs'
 > & { readonly logStart?: number };
 
+/** A part of the picture that the lab's course introduces at some point. */
+export type Detail = 'followers' | 'acks' | 'isr' | 'epochs';
+
 /** One partition at one moment. */
 export interface PartitionScene {
   /** The partition's name, after that of its cluster if there are several. */
@@ -45,6 +48,8 @@ export interface PartitionScene {
     | undefined;
   /** Where the log ends at its longest, over the whole recording. */
   readonly maxLogEnd: number;
+  /** What the picture leaves out. */
+  readonly hidden?: ReadonlySet<Detail>;
   /** Set in the lab, whose records have names. */
   readonly recordName?: (leaderEpoch: number, offset: number) => string | undefined;
 }

@@ -1,17 +1,18 @@
 /** Draws one moment of a cluster: its parties, the links between them, and the messages on those. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { LinkState, Message, Party } from '../../lesson-messages.ts';
-import { isSilentWhen, standingOf } from '../components/partition-picture.tsx';
+import { isSilentWhen, roleLabel, standingOf } from '../components/partition-picture.tsx';
 import { formatDuration } from '../core/format.ts';
 import {
   type Box,
   Curve,
+  type Distance,
+  farMs,
   faultOf,
   type PlacedFlight,
   type Point,
   placeParties,
 } from '../core/network-layout.ts';
-import { roleLabels } from '../core/partition-health.ts';
 import type { NetworkScene, PartitionScene } from '../core/replay.ts';
 
 /** A party, or its link to `other`. */
@@ -24,6 +25,8 @@ interface Props {
   readonly network: NetworkScene;
   /** Gives the brokers their roles. */
   readonly partition: PartitionScene | undefined;
+  /** How long a message takes between two parties, apart from faults. */
+  readonly distanceMs?: Distance;
   readonly flights?: readonly PlacedFlight[];
   readonly target?: Target | undefined;
   /** Makes the parties and links selectable. */
@@ -35,7 +38,7 @@ interface Props {
 export function NetworkPicture(props: Props) {
   const { network, flights = [] } = props;
   const [frame, { width, height }] = useSize();
-  const boxes = placeParties(network.members, width, height);
+  const boxes = placeParties(network.members, width, height, props.distanceMs);
   const boxOf = (party: Party) => boxes.find((box) => box.party === party);
   const pairs = boxes.flatMap((one, index) =>
     boxes.slice(index + 1).map((other) => ({ one, other })),
@@ -87,6 +90,8 @@ function Link(props: Props & { readonly one: Box; readonly other: Box }) {
   if (!isSelected && !isBusy && !forth && !back && !isInUse(props, one, other)) return null;
   const curve = new Curve(one, other);
   const isCut = forth?.condition === 'cut' || back?.condition === 'cut';
+  const distanceMs = props.distanceMs?.(one.party, other.party) ?? 0;
+  const showsDistance = distanceMs >= farMs && other.row === 'broker' && !forth && !back;
   const isSymmetric = forth && back && faultLabel(forth) === faultLabel(back);
   return (
     <g
@@ -97,6 +102,7 @@ function Link(props: Props & { readonly one: Box; readonly other: Box }) {
     >
       {onTarget && <path class="link-handle" d={curve.path} />}
       <path class="link-line" d={curve.path} />
+      {showsDistance && <DistanceMark ms={distanceMs} point={curve.at(0.5)} />}
       {forth && <FaultMark link={forth} curve={curve} isOneWay={!isSymmetric} />}
       {back && !isSymmetric && <FaultMark link={back} curve={new Curve(other, one)} isOneWay />}
     </g>
@@ -113,6 +119,16 @@ function isInUse({ network, partition, target }: Props, one: Box, other: Box): b
   if (touches(target?.party)) return true;
   const isSmall = one.row === 'broker' && network.members.brokers.length <= 3;
   return isSmall || partition === undefined || touches(partition.state.leader);
+}
+
+function DistanceMark({ ms, point }: { readonly ms: number; readonly point: Point }) {
+  return (
+    <g class="distance" transform={`translate(${point.x} ${point.y})`}>
+      <title>A message takes {formatDuration(ms)} each way</title>
+      <rect x="-22" y="-8" width="44" height="16" rx="8" />
+      <text>{formatDuration(ms)}</text>
+    </g>
+  );
 }
 
 function faultLabel({ condition, delayMs }: LinkState): string {
@@ -155,7 +171,7 @@ function describe({ network, partition }: Props, { party, row }: Box): readonly 
   if (replica === undefined) return ['standby', 'no replica'];
   const { role, isDeposed } = standingOf(partition, replica);
   if (isDeposed) return ['deposed', 'believes it leads'];
-  return [role, roleLabels[role === 'eligible' ? 'out' : role]];
+  return [role, roleLabel(partition, role === 'eligible' ? 'out' : role)];
 }
 
 function PartyBox(props: Props & { readonly box: Box }) {
@@ -200,7 +216,8 @@ function PartyBox(props: Props & { readonly box: Box }) {
         rx={row === 'client' ? 16 : 8}
       />
       <text class="party-name" y={words ? -7 : 0}>
-        {style === 'leader' && '★ '}
+        {words === 'leader' && '★ '}
+        {style === 'deposed' && '☆ '}
         {partyName(party)}
       </text>
       <text y="9">

@@ -1,6 +1,7 @@
 /** The controls of a replay: step, play in slow motion, or scrub along the leadership history. */
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { NarrationStyle } from '../../lesson-messages.ts';
+import type { Parent } from '../components/layout.tsx';
 import { LeadershipStrip } from '../components/leadership-strip.tsx';
 import { formatCount } from '../core/format.ts';
 import { spanStyle } from '../core/offset-scale.ts';
@@ -114,18 +115,18 @@ export function Player({ playback, scene }: PlayerProps) {
   );
 }
 
-interface ScrubberProps extends Position, Pick<PlayerProps, 'scene'> {
+interface ScrubberProps extends Parent, Position, Pick<PlayerProps, 'scene'> {
   readonly startMs: number;
   readonly endMs: number;
 }
 
-/** A slider along the leadership history, with signs for the faults, repairs and elections. */
-export function Scrubber({ replay, atMs, seek, scene, startMs, endMs }: ScrubberProps) {
+/** A slider along the leadership history, with signs for the faults, repairs and elections. Its children are its axis. */
+export function Scrubber({ replay, atMs, seek, scene, startMs, endMs, children }: ScrubberProps) {
   const marked = replay
     .all('narration')
     .filter((step) => markedStyles.includes(step.style) && step.atMs >= startMs);
   return (
-    <div class="scrubber" title={scene && `Leader and ISR history of ${scene.name}`}>
+    <div class="scrubber" title={scene && `The history of ${scene.name}`}>
       <div class="scrubber-signs" aria-hidden="true">
         {marked.map((step, index) => (
           <span
@@ -146,7 +147,9 @@ export function Scrubber({ replay, atMs, seek, scene, startMs, endMs }: Scrubber
             .map(({ atMs, leader, isr }) => ({ fromMs: atMs, leader, isr }))}
           fromMs={startMs}
           toMs={endMs}
-        />
+        >
+          {children}
+        </LeadershipStrip>
       )}
       <input
         type="range"

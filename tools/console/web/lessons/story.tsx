@@ -7,11 +7,12 @@ interface Props {
   readonly steps: readonly Narration[];
   /** The index of the step to highlight. Later ones are dimmed. */
   readonly current: number;
+  readonly textOf?: (step: Narration) => string;
   /** Absent while a lesson is live. */
   readonly onSelect: ((step: Narration) => void) | undefined;
 }
 
-export function Story({ steps, current, onSelect }: Props) {
+export function Story({ steps, current, textOf, onSelect }: Props) {
   const list = useRef<HTMLOListElement>(null);
   useLayoutEffect(() => {
     const item = list.current?.children[current];
@@ -36,7 +37,7 @@ export function Story({ steps, current, onSelect }: Props) {
             </span>
             <span class="story-text">
               {step.subject && <small class="muted">{step.subject} </small>}
-              {step.text}
+              {textOf?.(step) ?? step.text}
             </span>
           </button>
         </li>

@@ -8,11 +8,13 @@ import type { NetworkScene } from '../../../console/web/core/replay.ts';
 import { partyName, type Target } from '../../../console/web/lessons/network-picture.tsx';
 import {
   type Action,
+  consistencies,
   type LabSettings,
   type Links,
   labLimits,
   type NodeAction,
   networkPresets,
+  type ReadSettings,
 } from '../messages.ts';
 import { nodesOf } from '../scenario.ts';
 import { controlsAt } from './core/scenarios.ts';
@@ -206,6 +208,7 @@ export function TargetControls(props: TargetProps) {
       ) : (
         <div class="bar">
           {typeof party === 'number' && <NodeButtons {...props} node={party} />}
+          {party === 'consumer' && <ReadControls session={session} />}
           <ActionButton
             session={session}
             label="Isolate"
@@ -239,6 +242,36 @@ function NodeButtons({ session, network, node }: TargetProps & { readonly node: 
     const [label, hint] = nodeActions[kind];
     return <ActionButton key={index} {...{ session, label, hint }} action={{ kind, node }} />;
   });
+}
+
+function ReadControls({ session }: SessionProps) {
+  const { scenario } = session.run;
+  const { settings } = controlsAt(scenario, session.atMs);
+  const configure = (changes: Partial<ReadSettings>) =>
+    session.act({ kind: 'configure', settings: changes });
+  return (
+    <>
+      <ActionButton
+        session={session}
+        label="Read the log"
+        hint="Read it once from the start, as the user who wrote the records would."
+        action={{ kind: 'read' }}
+      />
+      <Select<ReadSettings['readFrom']>
+        label="Read from"
+        value={settings.readFrom}
+        options={['leader', ...range(1, scenario.replicas)]}
+        describe={(from) => (from === 'leader' ? from : `node ${from}`)}
+        onChange={(readFrom) => configure({ readFrom })}
+      />
+      <Select
+        label="Consistency"
+        value={settings.consistency}
+        options={consistencies}
+        onChange={(consistency) => configure({ consistency })}
+      />
+    </>
+  );
 }
 
 function LinkControls(props: TargetProps & { readonly other: Party }) {

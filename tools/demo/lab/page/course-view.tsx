@@ -58,17 +58,17 @@ export function Welcome() {
   );
 }
 
-/** Sets the terms between asterisks apart, and code between backticks. */
+/** Sets apart the terms between asterisks, code between backticks, and controls between brackets. */
+function markUp(text: string) {
+  const tags = { '*': 'dfn', '`': 'code', '[': 'b' } as const;
+  return text.split(/(\*[^*]+\*|`[^`]+`|\[[^\]]+\])/).map((part, index) => {
+    const Tag = tags[part[0] as keyof typeof tags];
+    return index % 2 === 0 ? part : <Tag key={index}>{part.slice(1, -1)}</Tag>;
+  });
+}
+
 function Paragraphs({ texts }: { readonly texts: readonly string[] }) {
-  const mark = (part: string) =>
-    part.startsWith('*') ? (
-      <dfn>{part.slice(1, -1)}</dfn>
-    ) : part.startsWith('`') ? (
-      <code>{part.slice(1, -1)}</code>
-    ) : (
-      part
-    );
-  return texts.map((text) => <p key={text}>{text.split(/(\*[^*]+\*|`[^`]+`)/).map(mark)}</p>);
+  return texts.map((text) => <p key={text}>{markUp(text)}</p>);
 }
 
 /** Scrolls into view when it appears, and takes the focus from the button that it replaces. */
@@ -203,14 +203,22 @@ export function ChallengeView({ session, unit: challenge }: UnitProps<Challenge>
         </p>
       ) : (
         <div class="hints" aria-live="polite">
-          <Paragraphs texts={challenge.hints.slice(0, hintCount)} />
+          {hintCount > challenge.hints.length ? (
+            <ol class="steps" aria-label="Solution">
+              {challenge.steps.map((step, index) => (
+                <li key={index}>{markUp(step)}</li>
+              ))}
+            </ol>
+          ) : (
+            <Paragraphs texts={challenge.hints.slice(0, hintCount)} />
+          )}
         </div>
       )}
       <div class="bar">
         {isSolved && <NextLink path={challenge.path} />}
-        {!isSolved && hintCount < challenge.hints.length && (
+        {!isSolved && hintCount <= challenge.hints.length && (
           <button type="button" onClick={() => setHintCount(hintCount + 1)}>
-            Show a hint
+            {hintCount < challenge.hints.length ? 'Show a hint' : 'Show the solution'}
           </button>
         )}
         <button type="button" onClick={restart}>

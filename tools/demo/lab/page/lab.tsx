@@ -1,9 +1,12 @@
 /** The entry point of the lab's page. The fragment of its URL names a part of the course or holds a scenario. */
 import { render } from 'preact';
 import { ThemeButton } from '../../../console/web/components/theme-button.tsx';
+import type { Detail } from '../../../console/web/core/replay.ts';
 import type { LabData, Scenario } from '../messages.ts';
 import { defaultScenario } from '../scenario.ts';
 import { NewRunPanel, SettingsPanel } from './controls.tsx';
+import { chapters } from './core/chapters.ts';
+import { hiddenIn } from './core/reveal.ts';
 import { decodeScenario } from './core/scenarios.ts';
 import { ChallengeView, ChapterView, units, Welcome } from './course-view.tsx';
 import { Session } from './session.ts';
@@ -56,11 +59,19 @@ function Lab() {
           {canAct && <SettingsPanel session={session} />}
           {isSandbox && <NewRunPanel session={session} />}
         </div>
-        <Stage session={session} canAct={canAct} />
+        <Stage session={session} canAct={canAct} hidden={hiddenDetails()} />
       </main>
       <Notices session={session} notice={notice} onNotice={notify} />
     </>
   );
+}
+
+/** The welcome page looks like the first chapter that has three brokers. */
+function hiddenDetails(): ReadonlySet<Detail> {
+  if (place === 'welcome') return hiddenIn(chapters, 'followers');
+  return place !== 'sandbox' && place.kind === 'chapter'
+    ? hiddenIn(chapters, place.name)
+    : new Set();
 }
 
 function Guide() {
@@ -70,8 +81,8 @@ function Guide() {
       <section class="panel guide">
         <h1>Sandbox</h1>
         <p>
-          Send some records, and then break a node or a link. Drag the timeline back to try
-          something else from any moment.
+          Send some records, and then break a node or a link. Select the consumer to choose how it
+          reads. Drag the timeline back to try something else from any moment.
         </p>
       </section>
     );

@@ -5,6 +5,7 @@ import { Replay } from '../../../console/web/core/replay.ts';
 import type { Action, LabProgress, LabRequest, Scenario } from '../messages.ts';
 import { sampledMs, thinOut } from './core/history.ts';
 import { nextMicrosecond } from './core/pacing.ts';
+import { RecordNames } from './core/record-names.ts';
 import { cutAt } from './core/scenarios.ts';
 
 /** No request covers more simulated time than this, so that each is answered soon. */
@@ -23,7 +24,7 @@ export class Run {
   liveMs = 0;
   trace = '';
   failure: string | undefined;
-  readonly #names = new Map<string, string>();
+  readonly #names = new RecordNames();
   /** Equal lists are shared, because their copies would be most of the history. */
   #epochs: ReplicaState['epochs'] = [];
   #thinAtCount = 2 * detailedFacts;
@@ -45,9 +46,9 @@ export class Run {
     return this.#worker !== undefined;
   }
 
-  /** The name of a record, which is known once a leader has sent it to someone. */
+  /** The name of a record, which is known once a leader has appended it. */
   recordName(leaderEpoch: number, offset: number): string | undefined {
-    return this.#names.get(`${leaderEpoch} ${offset}`);
+    return this.#names.get(leaderEpoch, offset);
   }
 
   /** The moment whose logs and totals stand for this time. */
@@ -102,9 +103,7 @@ export class Run {
   }
 
   #keep(fact: Fact): Fact {
-    if (fact.kind === 'message')
-      for (const { leaderEpoch, offset, name } of fact.records ?? [])
-        this.#names.set(`${leaderEpoch} ${offset}`, name);
+    this.#names.observe(fact);
     if (fact.kind !== 'replica') return fact;
     if (String(fact.epochs) !== String(this.#epochs)) this.#epochs = fact.epochs;
     return { ...fact, epochs: this.#epochs };

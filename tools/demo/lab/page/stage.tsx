@@ -7,7 +7,7 @@ import {
 } from '../../../console/web/components/partition-picture.tsx';
 import { formatCount } from '../../../console/web/core/format.ts';
 import { countUntil, latestAt } from '../../../console/web/core/moments.ts';
-import { type PartitionScene, sceneScale } from '../../../console/web/core/replay.ts';
+import { type Detail, type PartitionScene, sceneScale } from '../../../console/web/core/replay.ts';
 import {
   NetworkPicture,
   partyName,
@@ -17,6 +17,9 @@ import { formatElapsed, Scrubber, useKeys } from '../../../console/web/lessons/p
 import { Story } from '../../../console/web/lessons/story.tsx';
 import { ClusterActions, type SessionProps, TargetControls } from './controls.tsx';
 import { flightsAt, paces, rateAt } from './core/pacing.ts';
+import { simplify, visibleNetwork } from './core/reveal.ts';
+import { controlsAt, distances } from './core/scenarios.ts';
+import { describeConsumer } from './core/waiting.ts';
 import { Select } from './select.tsx';
 
 export const reducedMotion = matchMedia('(prefers-reduced-motion: reduce)');
@@ -40,9 +43,11 @@ const messageKeys = {
 
 interface StageProps extends SessionProps {
   readonly canAct: boolean;
+  readonly hidden: ReadonlySet<Detail>;
 }
 
-export function Stage({ session, canAct }: StageProps) {
+export function Stage(props: StageProps) {
+  const { session, hidden } = props;
   const { run } = session;
   const atMs = run.shownMs(session.atMs);
   const [found] = run.replay.sceneAt(atMs, atMs - truncationMs);
@@ -50,6 +55,7 @@ export function Stage({ session, canAct }: StageProps) {
   // The picture keeps its height: it always has the producer's row, and the events explain elections.
   const scene = found && {
     ...found,
+    hidden,
     election: undefined,
     acknowledged: found.acknowledged ?? { count: 0, ranges: [] },
     ...(sent <= shortNames && { recordName: run.recordName.bind(run) }),
@@ -58,12 +64,15 @@ export function Stage({ session, canAct }: StageProps) {
   return (
     <>
       <div class="lab-pictures">
-        <Cluster session={session} canAct={canAct} scene={scene} />
+        <Cluster {...props} scene={scene} />
         {scene && (
           <div class="panel">
             <div class="pictures" data-compact="true">
               <PartitionPicture
-                scene={{ ...scene, caption: 'the copies of the log' }}
+                scene={{
+                  ...scene,
+                  caption: hidden.has('followers') ? 'the log' : 'the copies of the log',
+                }}
                 scale={sceneScale(scene, false)}
                 isCompact
               />
@@ -74,17 +83,18 @@ export function Stage({ session, canAct }: StageProps) {
       </div>
       <div class="lab-events">
         <Totals session={session} />
-        <Events session={session} />
-        <Explanation session={session} />
+        <ConsumerStatus {...props} scene={scene} />
+        <Events {...props} />
+        <Explanation {...props} />
       </div>
-      <Playback session={session} canAct={canAct} scene={scene} />
+      <Playback {...props} scene={scene} />
     </>
   );
 }
 
 type SceneProps = StageProps & { readonly scene: PartitionScene | undefined };
 
-function Cluster({ session, canAct, scene }: SceneProps) {
+function Cluster({ session, canAct, hidden, scene }: SceneProps) {
   const { atMs, run, selected } = session;
   const [chosen, onTarget] = useState<Target>({ party: 1 });
   const [network] = run.replay.networksAt(atMs);
@@ -104,19 +114,23 @@ function Cluster({ session, canAct, scene }: SceneProps) {
     <section class="panel lab-cluster" aria-label="Cluster">
       {canAct && <ClusterActions session={session} hasLeader={scene?.state.leader !== null} />}
       <NetworkPicture
-        {...{ network, flights }}
+        network={visibleNetwork(network, hidden)}
+        flights={flights}
+        distanceMs={distances(run.scenario, atMs)}
         {...(canAct && { target, onTarget })}
         partition={scene}
         selectedMessage={selected?.kind === 'message' ? selected : undefined}
         onMessage={(message) => session.seek(atMs, message)}
       />
       <p class="legend">
-        {Object.entries(messageKeys).map(([type, label]) => (
-          <span key={type} class="key">
-            <i class={`message-${type}`} />
-            {label}
-          </span>
-        ))}
+        {Object.entries(messageKeys)
+          .filter(([, label]) => simplify(label, hidden) !== '')
+          .map(([type, label]) => (
+            <span key={type} class="key">
+              <i class={`message-${type}`} />
+              {label}
+            </span>
+          ))}
       </p>
       {canAct && <TargetControls {...{ session, network, target, onTarget }} />}
     </section>
@@ -137,7 +151,15 @@ function Totals({ session: { run, atMs } }: SessionProps) {
   );
 }
 
-function Events({ session }: SessionProps) {
+function ConsumerStatus({ session: { run, atMs }, hidden, scene }: SceneProps) {
+  const [network] = run.replay.networksAt(atMs);
+  const { read = 0 } = latestAt(run.replay.all('totals'), run.shownMs(atMs)) ?? {};
+  const { settings } = controlsAt(run.scenario, atMs);
+  const text = scene && network ? describeConsumer(scene, network, settings, read) : '';
+  return <p class="lab-consumer muted">{simplify(text, hidden)}</p>;
+}
+
+function Events({ session, hidden }: StageProps) {
   const { run, atMs, selected } = session;
   const events = run.replay.all('narration');
   const current =
@@ -148,6 +170,7 @@ function Events({ session }: SessionProps) {
       <Story
         steps={events.slice(first, current + listedEvents)}
         current={current - first}
+        textOf={({ text }) => simplify(text, hidden)}
         onSelect={(event) => session.seek(event.atMs, event)}
       />
     </Panel>
@@ -155,12 +178,13 @@ function Events({ session }: SessionProps) {
 }
 
 /** Explains the selection, or else the latest event. */
-function Explanation({ session }: SessionProps) {
+function Explanation({ session, hidden }: StageProps) {
   const shown = session.selected ?? latestAt(session.run.replay.all('narration'), session.atMs);
-  const [title, text] =
+  const [title, text] = (
     shown?.kind === 'message'
       ? [`${partyName(shown.from)} → ${partyName(shown.to)}`, shown.text]
-      : [shown?.text, shown?.why];
+      : [shown?.text, shown?.why]
+  ).map((each) => each && simplify(each, hidden));
   return (
     <section class="panel lab-why" aria-label="Explanation" aria-live="polite">
       <h2>{title ?? 'Why did that happen?'}</h2>
@@ -172,7 +196,8 @@ function Explanation({ session }: SessionProps) {
   );
 }
 
-function Playback({ session, canAct, scene }: SceneProps) {
+function Playback(props: SceneProps) {
+  const { session, canAct, hidden, scene } = props;
   const { run, atMs, isPlaying, stop, showsHeartbeats } = session;
   const toggle = (): void => (isPlaying ? session.seek(atMs) : session.play());
   useKeys({
@@ -198,20 +223,22 @@ function Playback({ session, canAct, scene }: SceneProps) {
           describe={(pace) => paces[pace].label}
           onChange={(pace) => session.change({ pace })}
         />
-        <label class="check" title="The messages by which nodes show that they are alive">
-          <input
-            type="checkbox"
-            checked={showsHeartbeats}
-            onClick={() => session.change({ showsHeartbeats: !showsHeartbeats })}
-          />{' '}
-          Heartbeats
-        </label>
+        {!hidden.has('isr') && (
+          <label class="check" title="The messages by which nodes show that they are alive">
+            <input
+              type="checkbox"
+              checked={showsHeartbeats}
+              onClick={() => session.change({ showsHeartbeats: !showsHeartbeats })}
+            />{' '}
+            Heartbeats
+          </label>
+        )}
         {stop && atMs < stop.atMs && (
           <button type="button" onClick={() => session.skip()}>
             Skip ahead
           </button>
         )}
-        <span class="lab-pace muted">{describeTime({ session, canAct })}</span>
+        <span class="lab-pace muted">{describeTime(props)}</span>
         <b class="player-time">{formatElapsed(atMs)}</b>
       </div>
       <Scrubber
@@ -220,8 +247,33 @@ function Playback({ session, canAct, scene }: SceneProps) {
         seek={(toMs) => session.seek(toMs > run.liveMs * 0.999 ? run.liveMs : toMs)}
         startMs={0}
         endMs={Math.max(run.liveMs, 0.001)}
-      />
+      >
+        <TimeAxis endMs={run.liveMs} hidden={hidden} />
+      </Scrubber>
     </section>
+  );
+}
+
+function TimeAxis({ endMs, hidden }: Pick<StageProps, 'hidden'> & { readonly endMs: number }) {
+  const bands = hidden.has('followers')
+    ? {}
+    : hidden.has('isr')
+      ? { leads: 'leader', 'in-sync': 'follower' }
+      : { leads: 'leader', 'in-sync': 'in the ISR', out: 'out of the ISR' };
+  return (
+    <div class="strip-axis">
+      <span>0 s</span>
+      <span class="legend">
+        Timeline: drag it to look back.
+        {Object.entries(bands).map(([kind, label]) => (
+          <span key={kind} class="key">
+            <i class={`band-${kind}`} />
+            {label}
+          </span>
+        ))}
+      </span>
+      <span>{(endMs / 1_000).toFixed(1)} s</span>
+    </div>
   );
 }
 

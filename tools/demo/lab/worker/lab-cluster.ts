@@ -18,11 +18,12 @@ import { ClusterRecorder } from '../../recorder/cluster-recorder.ts';
 import { formatList, formatMs, formatNodes } from '../../recorder/wording.ts';
 import type { Action, LabSettings, Links, NodeAction, Scenario } from '../messages.ts';
 import { nodesOf } from '../scenario.ts';
-import { consume, LabProducer } from './applications.ts';
+import { LabConsumer } from './consumer.ts';
 import { Journal } from './journal.ts';
 import { Ledger } from './ledger.ts';
 import { baseDelay, clients, LabLinks } from './links.ts';
 import { Machine } from './machine.ts';
+import { LabProducer } from './producer.ts';
 import { target } from './records.ts';
 import { Traffic } from './traffic.ts';
 import { nameOfParty } from './wire-reader.ts';
@@ -42,7 +43,9 @@ export class LabCluster {
   readonly #ledger: Ledger;
   readonly #recorder: ClusterRecorder;
   readonly #machines: readonly Machine[];
-  #clients: { readonly operator: Client; readonly producer: LabProducer } | undefined;
+  #clients:
+    | { readonly operator: Client; readonly producer: LabProducer; readonly consumer: LabConsumer }
+    | undefined;
   #hasSkippedFlushes: boolean;
   #hasLeader = false;
   /** Changes of the topic's settings apply in order, once a controller is available. */
@@ -103,9 +106,13 @@ export class LabCluster {
     const { journal } = this;
     const context = { clock: time.clock, journal, ledger: this.#ledger, recorder: this.#recorder };
     const producer = new LabProducer(context, await run(this.#connect('producer')), settings.acks);
-    this.#clients = { operator, producer };
     await run(producer.warmUp(operator));
-    void consume(context, await run(this.#connect('consumer')));
+    const { readFrom, consistency } = settings;
+    const consumer = new LabConsumer(context, await run(this.#connect('consumer')), {
+      readFrom,
+      consistency,
+    });
+    this.#clients = { operator, producer, consumer };
     await time.advance(settleMs);
     this.#recorder.watchNetwork(
       this.#links.network,
@@ -127,6 +134,8 @@ export class LabCluster {
     switch (action.kind) {
       case 'send':
         return this.#clients?.producer.sendOne();
+      case 'read':
+        return void this.#clients?.consumer.readOnce(this.#clients.producer.token);
       case 'stream':
         return this.#clients?.producer.stream(action.perSecond);
       case 'slow-disk':
@@ -178,6 +187,8 @@ export class LabCluster {
       this.#clients.producer.acks = acks;
       tell(`The producer now sends at acks=${acks}.`);
     }
+    if ((settings.readFrom ?? settings.consistency) !== undefined)
+      this.#clients?.consumer.configure(settings);
     if (network !== undefined) {
       this.#links.setPreset(network);
       tell(`The network is now "${network}": ${networkPresets[network].summary}.`);

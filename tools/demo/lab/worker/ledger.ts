@@ -45,6 +45,13 @@ export class Ledger {
     this.#replicas = replicas;
   }
 
+  /** Those that have been lost are left out, because no read can return them. */
+  get acknowledgedNames(): string[] {
+    return this.#acknowledged
+      .filter((record) => !this.#lost.includes(record))
+      .map(({ value }) => value);
+  }
+
   onSent(): void {
     this.#counts.sent++;
     this.#addTotals();

@@ -1,7 +1,12 @@
 /** Draws the actions of a restless user of the lab. */
 
 import type { Party } from '../../../../../tools/console/lesson-messages.ts';
-import type { Action, Scenario, TimedAction } from '../../../../../tools/demo/lab/messages.ts';
+import {
+  type Action,
+  consistencies,
+  type Scenario,
+  type TimedAction,
+} from '../../../../../tools/demo/lab/messages.ts';
 import { nodesOf } from '../../../../../tools/demo/lab/scenario.ts';
 import type { SeededRandom } from '../../../../../tools/testing/virtual/seeded-random.ts';
 import { choose } from '../../../../sim/world.ts';
@@ -24,12 +29,16 @@ export function drawActions(
     pick(
       { acks: pick('leader', 'semi-sync', 'all') },
       { minIsr: 1 + random.below(cluster.replicas) },
+      {
+        readFrom: pick('leader', 1 + random.below(cluster.replicas)),
+        consistency: pick(...consistencies),
+      },
       { flush: pick('ack', 'os') },
       { maxLagMs: pick(100, 1_000, 5_000) },
       { network: pick('local', 'zones', 'regions', 'remote-replica', 'remote-client') },
     );
   const draws: (() => Action)[] = [
-    () => ({ kind: pick('send', 'heal-all', 'heal-all', 'force-election') }),
+    () => ({ kind: pick('send', 'read', 'heal-all', 'heal-all', 'force-election') }),
     () => ({ kind: 'stream', perSecond: pick(0, 2, 10) }),
     () => ({ kind: pick('crash', 'cut-power', 'freeze'), node: node() }),
     () => ({ kind: pick('wipe', 'resume', 'resume'), node: pick(...brokers) }),

@@ -10,7 +10,12 @@ const shrinkTheIsr: Challenge = {
   hints: [
     'A follower lags only if there is something that it lacks. Start a stream of records.',
     'Cut or delay the link between the leader and a follower. Leave its links to the controllers alone, or it is fenced.',
-    'Heal the link, and wait.',
+  ],
+  steps: [
+    'Set [Stream] to [1 a second].',
+    'Select [Node 1]. Set [Act on] to [its link to node 3]. Press [Cut].',
+    'Wait for the event “The ISR shrinks”.',
+    'Press [Heal].',
   ],
   script: script([]),
   judge(facts) {
@@ -38,14 +43,54 @@ const shrinkTheIsr: Challenge = {
   },
 };
 
+const readYourWrite: Challenge = {
+  name: 'stale-read',
+  title: 'Miss your own write',
+  task: 'Write a record, and then read the log without seeing it. Then read from the same follower so that this cannot happen.',
+  hints: [
+    'Select the consumer to choose its replica and its consistency, and to read the log.',
+    'A follower that is cut off from the leader still answers consumers.',
+  ],
+  steps: [
+    'Select [Node 1]. Set [Act on] to [its link to node 3]. Press [Cut].',
+    'Press [Send a record]. Wait for the event “Record A is acknowledged”.',
+    'Select [Consumer]. Set [Read from] to [node 3]. Set [Consistency] to [any].',
+    'Press [Read the log]. Wait for the event “It is stale”.',
+    'Set [Consistency] to [session]. Press [Read the log].',
+    'Wait for the event “The read waits”. Press [Heal all links].',
+  ],
+  script: script([]),
+  judge(facts) {
+    const reads = new Evidence(facts).all('read');
+    const stale = reads.find(({ missed }) => missed.length > 0);
+    const isRepaired = reads.some(
+      ({ readFrom, consistency, names }) =>
+        readFrom === stale?.readFrom &&
+        consistency === 'session' &&
+        stale.missed.every((name) => names.includes(name)),
+    );
+    return [
+      { text: 'A read misses an acknowledged record.', isMet: stale !== undefined },
+      { text: 'A read at consistency “session” gets it from the same replica.', isMet: isRepaired },
+    ];
+  },
+};
+
 const loseARecord: Challenge = {
   name: 'lose',
   title: 'Lose an acknowledged record',
   task: 'Lose a record that was acknowledged at `acks=leader`. Then switch to `acks=all`, and try the same on the new leader.',
   hints: [
     'The leader must acknowledge a record that no follower gets, and then be replaced.',
-    'Pause, isolate the leader, send a record, and play. You must act before it is replaced.',
-    'Heal the links and wait for the ISR to be complete. Choose `acks=all`, pause, isolate the new leader, and send again.',
+    'A leader that is cut off is replaced within two seconds, so pause while you act.',
+  ],
+  steps: [
+    'Press [Pause]. Select [Node 1]. Press [Isolate]. Press [Send a record]. Press [Play].',
+    'Wait for the event “Record A is lost”.',
+    'Press [Heal all links]. Wait for the event “The ISR grows”.',
+    'Press [Pause]. Set [Acks] to [all].',
+    'Select the new leader, which has the ★. Press [Isolate]. Press [Send a record]. Press [Play].',
+    'Wait for the event “elected for epoch 3”. Press [Heal all links].',
   ],
   script: script([], { acks: 'leader' }),
   judge(facts) {
@@ -79,7 +124,11 @@ const twoLeaders: Challenge = {
   hints: [
     'The old leader must not hear about the election. Pause, and isolate it.',
     'Send it a record before you play, so that nobody else can get that record. If it has already been replaced, drag the timeline back.',
-    'Heal the links once there is a new leader.',
+  ],
+  steps: [
+    'Press [Pause]. Select [Node 1]. Press [Isolate]. Press [Send a record]. Press [Play].',
+    'Wait for the event “starts to lead”.',
+    'Press [Heal all links].',
   ],
   script: script([]),
   judge(facts) {
@@ -100,9 +149,14 @@ const withoutControllers: Challenge = {
   title: 'Write without a controller',
   task: 'Leave the cluster without an active controller, and get a record acknowledged all the same. Then see what a crash of the leader does.',
   hints: [
-    'The controllers decide by majority, so stop two of the three.',
+    'The controllers decide by majority, so stop at least two of the three.',
     'No record passes through a controller. Send one at `acks=all`.',
-    'Crash the leader, and watch nothing happen. Then start a controller again.',
+  ],
+  steps: [
+    'Select [Node 4]. Press [Crash]. Select [Node 5]. Press [Crash]. Select [Node 6]. Press [Crash].',
+    'Press [Send a record]. Wait for the event “Record A is acknowledged”.',
+    'Select [Node 1]. Press [Crash]. Nothing replaces it.',
+    'Select [Node 4]. Press [Restart]. Select [Node 5]. Press [Restart].',
   ],
   script: script([]),
   judge(facts) {
@@ -127,7 +181,7 @@ const withoutControllers: Challenge = {
       },
       { text: 'The leader fails while no controller is active.', isMet: crash !== undefined },
       {
-        text: 'A controller returns, and a leader is elected.',
+        text: 'The controllers return, and a leader is elected.',
         isMet: run.all('election').some(({ atMs }) => atMs > (crash?.atMs ?? Infinity)),
       },
     ];
@@ -137,6 +191,7 @@ const withoutControllers: Challenge = {
 export const challenges: readonly Challenge[] = [
   shrinkTheIsr,
   loseARecord,
+  readYourWrite,
   twoLeaders,
   withoutControllers,
 ];

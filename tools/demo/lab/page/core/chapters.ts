@@ -13,7 +13,7 @@ const oneLog: Chapter = {
   introduction: [
     'A *producer* is a program that writes *records*, such as the orders of a shop. It sends them to a server, the *broker* on node 1, which adds each to the end of a list: the *log*.',
     'A record’s position in the log is its *offset*. The broker answers with an *acknowledgement*, the ✓, and passes the record on to a *consumer*, a program that reads.',
-    'This log is the *partition* `orders/0`. Later chapters explain the other words in the picture.',
+    'This log is called `orders/0`: it is the first *partition* of the orders.',
   ],
   script: script(send(200, 500, 800, 1_200), { minIsr: 1 }, 1),
   askAtMs: 1_000,
@@ -39,6 +39,7 @@ const followers: Chapter = {
     'Now three brokers each keep a copy of the log, a *replica*. One is the *leader*, marked ★: it takes all writes and decides their order. The two *followers* copy its log, and tell it how far they have got.',
     'Watch record A reach all three. Then the link to node 3 becomes slow.',
   ],
+  reveals: 'followers',
   script: script([
     ...send(200),
     { kind: 'delay', from: 1, to: [3], delayMs: 200, atMs: 500 },
@@ -71,8 +72,9 @@ const acksLevels: Chapter = {
   title: 'The three acks levels',
   introduction: [
     'The producer chooses how many copies an acknowledgement stands for. At `acks=leader` that is the leader’s own, at `acks=semi-sync` a majority, here two of three, and at `acks=all` all three.',
-    'Node 3 is now on another continent, 30 ms away, although the picture does not show distance. Record A is sent at `acks=leader`. B will follow at `semi-sync`, and C at `all`.',
+    'Node 3 is now on another continent, 30 ms away. Record A is sent at `acks=leader`. B will follow at `semi-sync`, and C at `all`.',
   ],
+  reveals: 'acks',
   script: script(
     [
       ...send(200),
@@ -102,6 +104,40 @@ const acksLevels: Chapter = {
   },
 };
 
+const staleReads: Chapter = {
+  name: 'reads',
+  title: 'Reading from a follower',
+  introduction: [
+    'A consumer can read from a follower, which may be nearer or less busy than the leader. This one reads from node 3, whose link to the leader is slow.',
+    'Ann writes record B at `acks=all`, and it is acknowledged. She then reloads her page, which reads the log at the *consistency* `any`: whatever that replica has.',
+  ],
+  script: script(
+    [
+      ...send(200),
+      { kind: 'delay', from: 1, to: [3], delayMs: 300, atMs: 400 },
+      ...send(500),
+      { kind: 'read', atMs: 1_150 },
+      { kind: 'configure', settings: { consistency: 'session' }, atMs: 1_200 },
+      { kind: 'read', atMs: 1_200 },
+    ],
+    { readFrom: 3, consistency: 'any' },
+  ),
+  askAtMs: 1_120,
+  question: 'All three replicas have B. Does Ann see it?',
+  answers: ['Yes, because it was acknowledged.', 'No, she gets only A.'],
+  endMs: 1_600,
+  result(facts) {
+    const [atAny, atSession] = new Evidence(facts).all('read');
+    return {
+      answer: atAny?.missed.includes('B') ? 1 : 0,
+      explanation: [
+        `The read returned only ${atAny?.names.join(' and ')}: a *stale read*. Node 3 had B, but the news that the others had it too was still on the slow link, so its own high watermark hid B. To Ann, her write seemed to be gone.`,
+        `The second read was at the consistency \`session\`, which promises that you *read your writes*. It told node 3 which record Ann had written last, waited for ${formatDuration(atSession?.tookMs ?? Number.NaN)}, and returned ${atSession?.names.join(' and ')}.`,
+      ],
+    };
+  },
+};
+
 const isrShrinks: Chapter = {
   name: 'isr',
   title: 'The ISR shrinks',
@@ -109,6 +145,7 @@ const isrShrinks: Chapter = {
     'If `acks=all` waited for every replica for ever, one broken follower would stop all writes. So the leader waits only for the *in-sync replicas*, or *ISR*: itself, and the followers that keep up.',
     'The list of them is kept by the *controllers*, three more nodes, which store no records. Record A finds all three replicas in the ISR. Then the link to node 3 is cut.',
   ],
+  reveals: 'isr',
   script: script([
     ...send(200),
     { kind: 'cut', from: 1, to: [3], atMs: 500 },
@@ -162,6 +199,7 @@ const minIsr: Chapter = {
       explanation: [
         `The leader refused B ${plural(refusals, 'time')}, and the producer kept trying. After ${formatDuration(run.delayMs(2, 'acknowledged'))}, node 2 was back in the ISR, and B was acknowledged with two copies.`,
         'The cluster would rather be unavailable than make a promise that one broken disk could break.',
+        'While it was away, node 2 was *eligible*: out of the ISR, but still allowed to become leader. The high watermark stands still below the min ISR, so node 2 could not miss a record that counts as safe. Node 3 left earlier, and could have.',
       ],
     };
   },
@@ -174,6 +212,7 @@ const failover: Chapter = {
     'When the leader dies, the controllers elect another. That is a *failover*, and it starts a new *epoch*: a numbered term of office, which has its own colour in the logs.',
     'The link to node 2 is cut, and record B is acknowledged at `acks=semi-sync`, on nodes 1 and 3. Node 2 is still in the ISR. Now node 1 will crash.',
   ],
+  reveals: 'epochs',
   script: script(
     [
       ...send(200),
@@ -207,31 +246,35 @@ const splitBrain: Chapter = {
   name: 'split-brain',
   title: 'Split brain',
   introduction: [
-    'This time node 1 does not crash. It is cut off from the other nodes, but the producer can still reach it, and gets record B acknowledged at `acks=leader`.',
-    'Its *heartbeats*, the messages that say it is alive, no longer reach the controllers, so they will elect a new leader. Two nodes then believe that they lead: a *split brain*. The new leader will get record C, and then the links are repaired.',
+    'This time node 1 does not crash. It is cut off from the other nodes, together with the producer, and acknowledges record B at `acks=leader`.',
+    'Its *heartbeats*, the messages that say it is alive, no longer reach the controllers, so they elect a leader that lacks B. Nobody can tell node 1. Two nodes then believe that they lead: a *split brain*.',
   ],
   script: script(
     [
       ...send(200),
       { kind: 'cut', from: 1, to: [2, 3, 4, 5, 6], atMs: 500 },
-      ...send(700, 3_200),
-      { kind: 'heal-all', atMs: 3_800 },
+      { kind: 'cut', from: 'producer', to: [2, 3], atMs: 500 },
+      ...send(700, 2_700),
+      { kind: 'heal-all', atMs: 2_900 },
     ],
     { acks: 'leader' },
   ),
-  askAtMs: 900,
-  question: 'Node 1 will have B at offset 1, and the new leader C. What becomes of B?',
-  answers: ['It is kept, because it was acknowledged.', 'It is thrown away.'],
-  endMs: 5_000,
+  askAtMs: 2_500,
+  question: 'The producer sends record C to node 1. Is it acknowledged, and lost like B?',
+  answers: ['Yes, because node 1 believes that it leads.', 'No, node 1 refuses it.'],
+  endMs: 4_000,
   result(facts) {
     const run = new Evidence(facts);
-    const [truncation] = run.all('truncation');
-    const { lost, read } = run.totalsAt();
+    const isRefused = run.all('message').some(({ type, from }) => type === 'refusal' && from === 1);
+    const leaseEndMs = run.all('narration').find(({ text }) => text.includes('lease ends'))?.atMs;
+    const [[election], [truncation]] = [run.all('election'), run.all('truncation')];
+    const marginMs = (election?.atMs ?? Number.NaN) - (leaseEndMs ?? Number.NaN);
     return {
-      answer: lost > 0 ? 1 : 0,
+      answer: isRefused ? 1 : 0,
       explanation: [
-        `The later epoch always wins. When node 1 heard of it, it stepped down and cut its log back to offset ${truncation?.from}. So ${plural(lost, 'acknowledged record')} is lost: the price of \`acks=leader\`.`,
-        `The consumer read ${plural(read, 'record')} and never saw B, which stayed beyond the high watermark. At \`semi-sync\` or \`all\`, node 1 could not have acknowledged B alone, and the producer would have sent it to the new leader.`,
+        `A leader may acknowledge alone only while it has a *lease*, which each answered heartbeat renews. That of node 1 ran out ${formatDuration(marginMs)} before node ${election?.leader} was elected, so they never both took writes.`,
+        `Once the links were repaired, node 1 heard of the later epoch. It stepped down and *truncated* its log at offset ${truncation?.from}, which removed B. The new leader put C in that place.`,
+        `So ${plural(run.totalsAt().lost, 'acknowledged record')} is lost: the price of \`acks=leader\`. The consumer never saw it. At \`semi-sync\` or \`all\`, node 1 could not have acknowledged B alone.`,
       ],
     };
   },
@@ -242,26 +285,28 @@ const lostDisks: Chapter = {
   title: 'Lost disks',
   introduction: [
     'A node that crashes comes back with its disk. One whose disk has broken comes back empty.',
-    'Records A, B and C are acknowledged at `acks=all`. Then the leader and one follower will both lose their disks, and start again at once.',
+    'Records A, B and C are acknowledged at `acks=all`. Then all three brokers will lose power. Nodes 1 and 2 return first, with new disks, and node 3 three seconds later, with its old one.',
   ],
   script: script([
     ...send(200, 400, 600),
+    { kind: 'cut-power', node: 3, atMs: 1_000 },
     ...[1, 2].map((node) => ({ kind: 'wipe', node, atMs: 1_000 }) as const),
     ...[1, 2].map((node) => ({ kind: 'restart', node, atMs: 1_200 }) as const),
+    { kind: 'restart', node: 3, atMs: 4_200 },
   ]),
   askAtMs: 800,
-  question: 'Two of the three logs will be empty. What happens to the records?',
-  answers: ['They are lost, because the majority has none.', 'They all come back.'],
-  endMs: 1_900,
+  question: 'Nodes 1 and 2 are a majority, and both logs are empty. What happens?',
+  answers: ['One of them leads, and the records are lost.', 'Nobody leads until node 3 is back.'],
+  endMs: 4_800,
   result(facts) {
     const run = new Evidence(facts);
     const [election] = run.all('election');
     const { acknowledged, lost } = run.totalsAt();
     return {
-      answer: lost > 0 ? 0 : 1,
+      answer: lost === 0 && (election?.atMs ?? 0) > 4_200 ? 1 : 0,
       explanation: [
-        `The controllers noticed that nodes 1 and 2 had new disks, and would not let them lead. Node ${election?.leader} took over, and both copied ${plural(acknowledged - lost, 'record')} from it.`,
-        'A record survives while one replica has it. If the controllers cannot be sure that any replica has every acknowledged record, they wait for one, or for a person who accepts the loss.',
+        `Nodes 1 and 2 told the controllers that they might have lost records, so neither was allowed to lead while a replica with a better log could still return. Node ${election?.leader} was elected after ${formatDuration((election?.atMs ?? Number.NaN) - 1_000)}, and both copied ${plural(acknowledged - lost, 'record')} from it.`,
+        'A record survives while one replica has it. Had node 3 never returned, the partition would have waited for a person to accept the loss.',
       ],
     };
   },
@@ -271,6 +316,7 @@ export const chapters: readonly Chapter[] = [
   oneLog,
   followers,
   acksLevels,
+  staleReads,
   isrShrinks,
   minIsr,
   failover,

@@ -1,6 +1,7 @@
 /** The lab's course. Every result is worked out from the facts of a run, and none is written down beforehand. */
 
 import type { Fact } from '../../../../console/lesson-messages.ts';
+import type { Detail } from '../../../../console/web/core/replay.ts';
 import type { LabSettings, Scenario } from '../../messages.ts';
 import { defaultScenario } from '../../scenario.ts';
 
@@ -13,6 +14,8 @@ export interface Chapter {
   readonly title: string;
   /** Paragraphs to read while the script plays up to `askAtMs`. A new term is set in `*asterisks*`. */
   readonly introduction: readonly string[];
+  /** The part of the picture that it explains, which earlier chapters leave out. */
+  readonly reveals?: Detail;
   readonly script: Script;
   readonly askAtMs: number;
   readonly question: string;
@@ -36,6 +39,8 @@ export interface Challenge {
   readonly task: string;
   /** To reveal one at a time. */
   readonly hints: readonly string[];
+  /** A solution, shown after the hints. The names of controls are in `[brackets]`. The browser tests follow this text. */
+  readonly steps: readonly string[];
   readonly script: Script;
   /** `facts` are those of the run so far. The challenge is solved once every goal is met. */
   judge(facts: readonly Fact[]): readonly Goal[];

@@ -1,6 +1,9 @@
 /** Edits the lab's scenarios, and turns them into links and back. */
+import type { Party } from '../../../../console/lesson-messages.ts';
+import type { Distance } from '../../../../console/web/core/network-layout.ts';
+import { Network } from '../../../../testing/network.ts';
 import { type LabSettings, labLimits, type Scenario } from '../../messages.ts';
-import { parseScenario } from '../../scenario.ts';
+import { nodesOf, parseScenario } from '../../scenario.ts';
 
 /** The scenario without what happens after this time. */
 export function cutAt(scenario: Scenario, atMs: number): Scenario {
@@ -18,6 +21,18 @@ export function controlsAt(scenario: Scenario, atMs: number) {
     else if (action.kind === 'slow-disk') flushMs.set(action.node, action.flushMs);
   }
   return { settings, perSecond, flushMs };
+}
+
+/** How long messages take in the network that is chosen at this time. */
+export function distances(scenario: Scenario, atMs: number): Distance {
+  const { controllers } = nodesOf(scenario);
+  const network = new Network(
+    controlsAt(scenario, atMs).settings.network,
+    Math.max(...controllers),
+  );
+  const hostOf = (party: Party) => (typeof party === 'number' ? party : 'client');
+  return (from, to) =>
+    hostOf(from) === hostOf(to) ? 0 : network.route(hostOf(from), hostOf(to)).state.delayMs;
 }
 
 /** Why no action can be added at this time, and what to do instead. */

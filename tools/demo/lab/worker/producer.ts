@@ -1,10 +1,9 @@
-/** The lab's producer and consumer. Both are Highwater's own client, with its default settings. */
+/** The lab's producer. It is Highwater's own client, with its default settings. */
 import type { Client } from '../../../../client/client.ts';
 import type { Producer } from '../../../../client/producer/producer.ts';
 import type { Receipt } from '../../../../client/producer/receipt.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import type { Clock, Timer } from '../../../../proto/runtime/clock.ts';
-import { sleep } from '../../../../proto/runtime/sleep.ts';
 import type { ClusterRecorder } from '../../recorder/cluster-recorder.ts';
 import { formatCount, formatMs, formatNodes } from '../../recorder/wording.ts';
 import type { LabSettings } from '../messages.ts';
@@ -21,7 +20,6 @@ export interface ApplicationContext {
 
 /** Of a stream, only a record that took this much longer than the one before is narrated. */
 const stallMs = 250;
-const rereadAfterMs = 1_000;
 
 const waitsFor: Readonly<Record<LabSettings['acks'], string>> = {
   leader: 'only for its own copy',
@@ -32,6 +30,7 @@ const waitsFor: Readonly<Record<LabSettings['acks'], string>> = {
 export class LabProducer {
   acks: LabSettings['acks'];
   readonly #context: ApplicationContext;
+  readonly #client: Client;
   readonly #producer: Producer;
   #sent = 0;
   #timer: Timer | undefined;
@@ -42,7 +41,13 @@ export class LabProducer {
   constructor(context: ApplicationContext, client: Client, acks: LabSettings['acks']) {
     this.acks = acks;
     this.#context = context;
+    this.#client = client;
     this.#producer = client.producer({ onRetry: ({ error }) => this.#onRetry(error) });
+  }
+
+  /** Says how far its writes have got. */
+  get token(): string {
+    return this.#client.session().token();
   }
 
   /** Gets a producer ID and a connection to node 1, which would otherwise delay the first record. */
@@ -124,30 +129,5 @@ export class LabProducer {
       `The producer gives up on record ${value} (${code}).`,
       `The application is told, so the record does not count as lost. The error is: ${message}`,
     ]);
-  }
-}
-
-/** Reads for ever. After an error it starts again from the beginning, and counts each record once. */
-export async function consume(context: ApplicationContext, client: Client): Promise<never> {
-  const { clock, journal, ledger } = context;
-  for (let lastCode = ''; ; await sleep(clock, rereadAfterMs)) {
-    try {
-      const session = client.session();
-      for await (const record of client.reader({ ...target, session })) {
-        const place = { offset: Number(record.offset), leaderEpoch: record.leaderEpoch };
-        ledger.onRead({
-          atMs: journal.elapsedMs,
-          acks: 'all',
-          value: record.text() ?? '',
-          ...place,
-        });
-        lastCode = '';
-      }
-    } catch (caught) {
-      const { code, message } = HighwaterError.from(caught);
-      if (code !== lastCode)
-        journal.tell(['loss', `The consumer fails with ${code}, and starts again.`, message]);
-      lastCode = code;
-    }
   }
 }
