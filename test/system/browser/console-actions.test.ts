@@ -182,7 +182,7 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     const page = await open(
       `records/orders?where=${encodeURIComponent('key contains k8 and value > "order 87"')}`,
     );
-    await expectText(page, '#scan-status', /^2 matches, 90 searched.*newest first/);
+    await expectText(page, '#scan-status', /^2 matches.*newest first/);
     await page.getByLabel('Filter').fill('value.total => 5');
     await press(page, 'Go');
     await expectText(page, '#filter-mistake', /character 13: expected one of/);

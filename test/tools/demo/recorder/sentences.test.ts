@@ -75,7 +75,7 @@ describe('narration of events', () => {
       describeEvent(4, controllerEvent('isr-changed', 'node 3 has fallen behind', fields)),
     ).toEqual([
       'loss',
-      'The ISR shrinks to node 1, because node 3 has fallen behind. Node 3 was 95 records and 1.0 s behind. Node 3 stays eligible to lead.',
+      'The ISR shrinks to node 1, because node 3 has fallen behind. Node 3 was 95 records and 1.0 s behind. Node 3 stays eligible to lead, because nothing new is committed while the ISR is this small.',
       'The leader had waited for node 3 for 1.0 s, which is more than the lag limit, and asked the controller to remove it. From now on, a write at acks=all and the high watermark wait for node 1.',
     ]);
   });

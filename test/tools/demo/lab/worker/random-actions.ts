@@ -30,7 +30,7 @@ export function drawActions(
       { acks: pick('leader', 'semi-sync', 'all') },
       { minIsr: 1 + random.below(cluster.replicas) },
       {
-        readFrom: pick('leader', 1 + random.below(cluster.replicas)),
+        readFrom: pick<'leader' | number>('leader', 1 + random.below(cluster.replicas)),
         consistency: pick(...consistencies),
       },
       { flush: pick('ack', 'os') },
