@@ -229,6 +229,8 @@ class PageRead {
     // A window drops its older matches, so a full page ends at its last one.
     if (last !== undefined && (records.length === count || records.length < found.length))
       [next, oldestMs] = [Number(last.offset), last.timestamp];
+    // The next request examines the rest of that window again.
+    this.#scanned.scannedRecords = Math.min(this.#scanned.scannedRecords, Math.max(0, end - next));
     return { records, next: String(next), oldestMs, isTruncated: next > start };
   }
 

@@ -27,6 +27,8 @@ interface Props {
   readonly partition: PartitionScene | undefined;
   /** How long a message takes between two parties, apart from faults. */
   readonly distanceMs?: Distance;
+  /** The node that the consumer reads from, if that is not the leader. */
+  readonly readFrom?: number | undefined;
   readonly flights?: readonly PlacedFlight[];
   readonly target?: Target | undefined;
   /** Makes the parties and links selectable. */
@@ -110,13 +112,17 @@ function Link(props: Props & { readonly one: Box; readonly other: Box }) {
 }
 
 /** Drawing every link would hide those that matter. `one` is in the same row as `other`, or above it. */
-function isInUse({ network, partition, target }: Props, one: Box, other: Box): boolean {
+function isInUse({ network, partition, target, readFrom }: Props, one: Box, other: Box): boolean {
   const touches = (party: Party | null | undefined) => party === one.party || party === other.party;
   if (one.row === 'client' && other.row !== 'broker') return false;
   if (one.row === 'controller') return true;
   if (other.row === 'controller')
     return target?.party === other.party || network.members.activeControllers.some(touches);
   if (touches(target?.party)) return true;
+  if (one.party === 'consumer' && readFrom !== undefined) return touches(readFrom);
+  const replica = partition?.replicas.find(({ node }) => node === other.party);
+  if (one.party === 'producer' && partition && replica && standingOf(partition, replica).isDeposed)
+    return true;
   const isSmall = one.row === 'broker' && network.members.brokers.length <= 3;
   return isSmall || partition === undefined || touches(partition.state.leader);
 }

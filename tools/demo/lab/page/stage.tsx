@@ -15,6 +15,7 @@ import {
 } from '../../../console/web/lessons/network-picture.tsx';
 import { formatElapsed, Scrubber, useKeys } from '../../../console/web/lessons/player.tsx';
 import { Story } from '../../../console/web/lessons/story.tsx';
+import { readsFromLeader } from '../messages.ts';
 import { ClusterActions, type SessionProps, TargetControls } from './controls.tsx';
 import { flightsAt, paces, rateAt } from './core/pacing.ts';
 import { simplify, visibleNetwork } from './core/reveal.ts';
@@ -104,6 +105,7 @@ function Cluster({ session, canAct, hidden, scene }: SceneProps) {
         {run.isAlive && <p class="empty loading">Starting the cluster…</p>}
       </div>
     );
+  const { settings } = controlsAt(run.scenario, atMs);
   const lastNode = Math.max(...network.members.controllers);
   const isGone = [chosen.party, chosen.other].some((party) => Number(party) > lastNode);
   const target = isGone ? { party: 1 } : chosen;
@@ -116,6 +118,7 @@ function Cluster({ session, canAct, hidden, scene }: SceneProps) {
       <NetworkPicture
         network={visibleNetwork(network, hidden)}
         flights={flights}
+        readFrom={readsFromLeader(settings) ? undefined : Number(settings.readFrom)}
         distanceMs={distances(run.scenario, atMs)}
         {...(canAct && { target, onTarget })}
         partition={scene}
@@ -123,7 +126,7 @@ function Cluster({ session, canAct, hidden, scene }: SceneProps) {
         onMessage={(message) => session.seek(atMs, message)}
       />
       <p class="legend">
-        {Object.entries(messageKeys)
+        {Object.entries({ ...messageKeys, ...(hidden.has('epochs') && { election: 'ISR change' }) })
           .filter(([, label]) => simplify(label, hidden) !== '')
           .map(([type, label]) => (
             <span key={type} class="key">

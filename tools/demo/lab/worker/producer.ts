@@ -96,7 +96,7 @@ export class LabProducer {
     this.#context.journal.tell([
       'event',
       `Record ${value} is acknowledged after ${formatMs(ms)}, at offset ${formatCount(Number(receipt.offset))}.`,
-      `At acks=${acks}, the leader waits ${waitsFor[acks]}. When it answered, it knew the record to be on ${formatNodes(receipt.storedBy)}.`,
+      `At acks=${acks}, the leader waits ${waitsFor[acks]}. When it was acknowledged, the record was known to be on ${formatNodes(receipt.storedBy)}.`,
     ]);
   }
 
