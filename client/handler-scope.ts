@@ -11,14 +11,19 @@ interface HandlerCall {
   readonly owner: object;
   /** A timer that the handler started keeps its scope after the handler has ended. */
   isRunning: boolean;
+  /** The running handler that has started this one's run, and may be awaiting it. */
+  parent: HandlerCall | undefined;
 }
 
 const scope = new AsyncLocalStorage<HandlerCall | undefined>();
 
 /** Calls a handler on behalf of a consumer or worker. */
 export function callHandler(owner: object, handler: () => unknown): unknown {
-  const call = { owner, isRunning: true };
-  const end = (): void => void (call.isRunning = false);
+  const call: HandlerCall = { owner, isRunning: true, parent: scope.getStore() };
+  const end = (): void => {
+    call.isRunning = false;
+    call.parent = undefined;
+  };
   let pending: Promise<unknown> | undefined;
   try {
     const result = scope.run(call, handler);
@@ -41,7 +46,9 @@ export function closeWithoutDeadlock(
   close: () => Promise<void>,
 ): Promise<void> {
   const call = scope.getStore();
-  if (call?.isRunning !== true || !waitsFor(call.owner)) return close();
+  let awaited = call;
+  while (awaited?.isRunning === true && !waitsFor(awaited.owner)) awaited = awaited.parent;
+  if (call === undefined || awaited?.isRunning !== true) return close();
   // The closes that this one makes in turn must wait in full.
   const closed = scope.run(undefined, close);
   return Promise.race([closed, sleep(clock, 0).then(() => (call.isRunning ? undefined : closed))]);

@@ -7,12 +7,14 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
+import { withDistance } from '../connection/distance.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { GroupCoordinatorClient } from '../context/group-coordinator-client.ts';
 import { Fetcher } from '../reader/fetcher.ts';
 import { resolveStart } from '../reader/offset-resolver.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
 import { Session } from '../session.ts';
+import { waitForCallback } from '../waiting.ts';
 import { AssignmentManager } from './assignment-manager.ts';
 import { ConsumerMonitor } from './consumer-monitor.ts';
 import type { ConsumerEvent, ConsumerSettings } from './consumer-options.ts';
@@ -21,6 +23,9 @@ import type { HandlerLanes } from './handler-lanes.ts';
 import { OffsetCommitter } from './offset-committer.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 import { RecordSource } from './record-source.ts';
+
+/** An outage must not keep the error of a run from the application. */
+const startCommitWaitMs = 1_000;
 
 export class ConsumerPipeline {
   readonly settings: ConsumerSettings;
@@ -137,7 +142,14 @@ export class ConsumerPipeline {
     const missing = [...this.assignments.owned()].filter(
       (owned) => owned.isNewToGroup && !owned.isClosed && owned.next.offset === 0,
     );
-    await Promise.allSettled(missing.map((owned) => this.committer.commitStart(owned)));
+    if (missing.length === 0) return;
+    const commits = Promise.allSettled(missing.map((owned) => this.committer.commitStart(owned)));
+    const { runtime } = this.#context;
+    const deadlineMs = runtime.clock.now() + withDistance(runtime, startCommitWaitMs);
+    await waitForCallback({ clock: runtime.clock, deadlineMs }, (end) => {
+      void commits.then(end);
+      return () => undefined;
+    });
   }
 
   /**

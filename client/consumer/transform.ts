@@ -135,6 +135,9 @@ export class TransformLoop {
     listenForAbort(signal, closeProducer);
     try {
       await this.#shared.policy.checkTopic('transform');
+      // A commit that an earlier run has left pending must not land after a transaction's.
+      const { assignments, committer } = this.#pipeline;
+      await Promise.all(Array.from(assignments.owned(), ({ key }) => committer.flush(key)));
       await this.#loop();
     } finally {
       this.#rewind();

@@ -13,7 +13,14 @@ import type { ClientContext } from '../context/client-context.ts';
 import { listOffsetsTimeoutMs, type OffsetLevel } from '../context/list-offsets-batcher.ts';
 import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { Session } from '../session.ts';
-import { toEpochMs, validateCount, validateOffset, validatePartition } from '../validation.ts';
+import {
+  formatValue,
+  invalidRequest,
+  toEpochMs,
+  validateCount,
+  validateOffset,
+  validatePartition,
+} from '../validation.ts';
 import type { ReadPosition, ReadRange } from './partition-cursor.ts';
 import { isRetriable, type ReadFailure, toError, withPartition } from './read-errors.ts';
 import type { Isolation, ReaderOptions, ReadStart } from './reader-options.ts';
@@ -76,6 +83,10 @@ export async function resolveStart(target: OffsetTarget, from: ReadStart): Promi
     const found = await findOffset(target, { kind: 'timestamp', value: at });
     return { ...(found ?? end), sinceMs: at };
   }
+  if (!('last' in from))
+    throw invalidRequest(
+      `position ${formatValue(from)}: expected { offset }, { timestamp } or { last }`,
+    );
   const count = validateNonNegative(from.last, 'last');
   const [first, end] = await Promise.all([
     fetchOffset(target, earliestSpec),

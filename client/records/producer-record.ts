@@ -119,7 +119,9 @@ export function findRecordError(record: ProducerRecord): HighwaterError | undefi
       'record.value: expected a string, bytes or null; to send an object, use defineTopic or JSON.stringify',
     );
   if (timestamp !== undefined && !(Number.isSafeInteger(timestamp) && timestamp >= 0))
-    return invalidRequest(`timestamp ${String(timestamp)}: expected whole milliseconds from 0`);
+    return invalidRequest(
+      `timestamp ${String(timestamp)}: expected whole milliseconds from 0, a Date or a Temporal.Instant`,
+    );
   return headers === undefined ? undefined : findHeadersError(headers);
 }
 

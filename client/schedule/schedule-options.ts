@@ -4,8 +4,8 @@ import { defaultStateTopic } from '../../proto/model/settings/topic-settings.ts'
 import type { Duration } from '../../proto/model/settings/units.ts';
 import type { ClientLog } from '../client-log.ts';
 import { copyValidRecord, type ProducerRecord } from '../records/producer-record.ts';
-import { isPlainData } from '../typed/json-values.ts';
-import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
+import { copyData, isPlainData } from '../typed/json-values.ts';
+import { encodeRecord, isTopic, type RecordFor, type Topic } from '../typed/topic.ts';
 import {
   formatValue,
   invalidRequest,
@@ -111,12 +111,15 @@ export async function scheduleSettings<T extends string | Topic>(
   };
 }
 
-/** The caller may reuse its objects, so a key or value that cannot be copied is encoded only once. */
+/** The caller may reuse its objects, so plain data is copied. Only JSON and text can have defaults. */
 function recordFactory(
   first: ProducerRecord,
   { topic, key, value }: Parameters<typeof encodeRecord>[0],
 ): ScheduleSettings['createRecord'] {
-  if (!isPlainData({ key, value })) return () => first;
-  const copy = structuredClone({ key, value });
-  return (log) => encodeRecord({ ...first, topic, ...copy }, log);
+  if (!isTopic(topic) || topic.value.isBuiltIn !== true) return () => first;
+  const copy = isPlainData(value) ? copyData(value) : value;
+  return async (log) => {
+    const encoded = await encodeRecord({ topic, key, value: copy }, log);
+    return { ...first, value: encoded.value ?? null };
+  };
 }

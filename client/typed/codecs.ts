@@ -8,9 +8,9 @@ import {
   validateChoice,
   validateOptions,
 } from '../validation.ts';
-import { checkJson, refusesDate, restoreDates } from './json-values.ts';
+import { checkJson, isPlainData, refusesDate, restoreDates } from './json-values.ts';
 import { andThen } from './maybe-async.ts';
-import { inputEncoder, outputEncoder, type TextEncoder, type TextFormat } from './schema-output.ts';
+import { createEncoder, type TextEncoder, type TextFormat } from './schema-output.ts';
 import { type Issue, schemaError, unexpectedValue } from './value-errors.ts';
 
 /**
@@ -140,7 +140,7 @@ export function toKeyCodec(format: Format, label: string): Codec {
   const keys = keyFormat(format);
   return {
     isBuiltIn: true,
-    encode: outputEncoder(keys),
+    encode: createEncoder(keys, 'output'),
     decode: (bytes) => keys.read(parseText(bytes)),
   };
 }
@@ -177,7 +177,7 @@ function encoderFor(
     throw invalidRequest(`${label}: store "output" needs the schema; remove validateOnSend: false`);
   const format = formatOf(schema);
   if (schema === undefined || !validateOnSend) return (value) => format.write(value);
-  return store === 'input' ? inputEncoder(format) : outputEncoder(format);
+  return createEncoder(format, store ?? 'output');
 }
 
 function jsonFormat(schema: Schema | undefined): TextFormat {
@@ -191,12 +191,14 @@ function jsonFormat(schema: Schema | undefined): TextFormat {
     accept(value) {
       const isSame = checkJson(value, schema !== undefined);
       const text = stringify(value);
-      // Validate what consumers will see, unless that is the value itself and it is valid.
       const readBack = () => andThen(read(text), (output) => ({ text, output }));
-      if (!isSame || schema === undefined) return readBack();
-      return andThen(runSchema(schema, value), ({ value: output, issues }) =>
-        issues ? readBack() : { text, output },
-      );
+      if (schema === undefined) return readBack();
+      return andThen(runSchema(schema, value), ({ value: output, issues }) => {
+        if (issues) return readBack();
+        if (isSame) return { text, output };
+        // Consumers see another value, which must be valid too. Its output may lack a date, as after `catch`.
+        return andThen(readBack(), (seen) => (isPlainData(output) ? { text, output } : seen));
+      });
     },
   };
 }

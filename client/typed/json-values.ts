@@ -68,6 +68,29 @@ export function isSameData(left: unknown, right: unknown, depth = 0): boolean {
   return true;
 }
 
+/** Copies plain data. Fields that `model` has too come first, in its order. */
+export function copyData(data: unknown, model?: unknown): unknown {
+  if (typeof data !== 'object' || data === null) return data;
+  if (Array.isArray(data)) return data.map((item, index) => copyData(item, fieldOf(model, index)));
+  if (!isPlainObject(data)) return new Date(data as Date);
+  const first = typeof model === 'object' && model !== null ? Object.keys(model) : [];
+  const names = [...first.filter((name) => Object.hasOwn(data, name)), ...Object.keys(data)];
+  return Object.fromEntries(
+    [...new Set(names)].map((name) => [name, copyData(data[name], fieldOf(model, name))]),
+  );
+}
+
+/** Copies parsed JSON without the fields that `model` lacks, wherever the two have the same shape. */
+export function withFieldsOf(json: unknown, model: unknown): unknown {
+  if (typeof json !== 'object' || json === null || typeof model !== 'object' || model === null)
+    return json;
+  if (Array.isArray(json))
+    return json.map((item, index) => withFieldsOf(item, fieldOf(model, index)));
+  if (!isPlainObject(model)) return json;
+  const kept = Object.entries(json).filter(([name]) => Object.hasOwn(model, name));
+  return Object.fromEntries(kept.map(([name, field]) => [name, withFieldsOf(field, model[name])]));
+}
+
 /** Does not compare with `Object.prototype`, of which each realm has its own. */
 function isPlainObject(value: object): value is Fields {
   const prototype: unknown = Object.getPrototypeOf(value);

@@ -332,7 +332,7 @@ function encodePart(
 function warnUnstable(log: ClientLog, topic: string, part: Part): void {
   log.warn(
     'HIGHWATER_SCHEMA_UNSTABLE',
-    `Each read of a ${part} of topic "${topic}" gives another result. Its schema computes something anew, such as a default, and has a transform that keeps the output from being stored. Set that field before you send, or move the transform out of the schema.`,
+    `Each read of a ${part} of topic "${topic}" gives another result. Its schema computes something anew, such as a default, and a transform or store: 'input' keeps that from being stored. Set that field before you send.`,
     { topic },
   );
 }

@@ -10,10 +10,11 @@ import { startCluster } from 'highwater/testing';
 import { connect, defineTopic } from 'highwater-client';
 import { z } from 'zod';
 
+const OrderEvent = z.object({ id: z.int(), item: z.string() });
 const orderEvents = defineTopic({
   name: 'order-events',
   key: z.string(),
-  value: z.object({ id: z.int(), item: z.string() }),
+  value: OrderEvent,
 });
 
 await using cluster = await startCluster({ nodes: 3 });
@@ -29,6 +30,8 @@ db.exec(`
 `);
 
 function placeOrder(customer: string, item: string): void {
+  // An event that the topic refuses would block all later ones.
+  OrderEvent.shape.item.parse(item);
   db.exec('BEGIN');
   try {
     db.prepare('INSERT INTO outbox (customer, item) VALUES (?, ?)').run(customer, item);
@@ -40,7 +43,7 @@ function placeOrder(customer: string, item: string): void {
   }
 }
 
-/** Empties the outbox. Call it in every instance, after each order and on a timer. */
+/** Empties the outbox. Call it in a loop in every instance, apart from the requests: it waits out an outage. */
 async function relay(afterSend = () => {}): Promise<void> {
   // One relay at a time keeps the events in order. The guard stops one that has lost the lock.
   await using lock = await hw.lock('outbox-relay');

@@ -26,13 +26,17 @@ async function streamScores(request: IncomingMessage, response: ServerResponse):
     from: lastId === '' ? { last: 1 } : { offset: BigInt(lastId) + 1n },
     // Retention may have deleted the next event while the browser was away.
     onOutOfRange: 'earliest',
+    // Without this, a browser would fail on the same record at every reconnect.
+    onInvalid: (error) => console.warn(error.message),
     maxPrefetchBytes: 64 * 1024,
   });
   response.on('close', () => void reader.close());
   response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
   response.flushHeaders();
   // A pipeline reads only as fast as the browser does. After an error, the browser reconnects.
-  await pipeline(toEvents(reader), response).catch(() => response.destroy());
+  await pipeline(toEvents(reader), response).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ERR_STREAM_PREMATURE_CLOSE') console.error(error);
+  });
 }
 
 async function* toEvents(records: AsyncIterable<RecordOf<typeof scores>>) {

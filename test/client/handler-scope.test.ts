@@ -68,6 +68,34 @@ describe.each(kinds)('close in the handler of %s', (kind, start) => {
   });
 });
 
+it('close does not wait for a handler that awaits the run in which it is called', async () => {
+  const q = await startQueue();
+  await q.send('job');
+  const outer = consumerOf(q);
+  const inner = q.client.queue('mail');
+  let waitedMs = Infinity;
+  const closeBoth = async () => {
+    const startMs = q.clock.now();
+    await Promise.all([outer.close(), inner.close()]);
+    waitedMs = q.clock.now() - startMs;
+  };
+  await q.run(outer.run(() => inner.run(closeBoth)));
+  expect(waitedMs).toBeLessThan(10);
+});
+
+it('a run that fails on its first record reports that during an outage too', async () => {
+  const q = await startQueue();
+  await q.send('job');
+  let failedMs = 0;
+  const running = consumerOf(q).run(() => {
+    for (const node of q.cluster.nodes) node.pause();
+    failedMs = q.clock.now();
+    throw new Error('bug');
+  });
+  await expect(q.run(running)).rejects.toThrow('bug');
+  expect(q.clock.now() - failedMs).toBeLessThan(2_000);
+});
+
 it('close waits for running handlers if a finished one has left it to a timer', async () => {
   const q = await startQueue();
   await q.send('first', 'second');

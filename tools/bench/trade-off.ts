@@ -204,7 +204,7 @@ function largestGain(places: readonly Place[], weaker: Acks, stronger: Acks): st
 function compare({ levels }: Place, load: Load, one: Acks, other: Acks): number | undefined {
   const [a, b] = [one, other].map((acks) => levels.find((level) => level.acks === acks)?.[load]);
   // A single round has no range, and so no measure of the noise.
-  if (!a || !b || a.min === a.max || overlap(a, b)) return undefined;
+  if (!a || !b || a.min === a.max || b.min === b.max || overlap(a, b)) return undefined;
   // A few noisy rounds understate their range, so the gap must be wider than the range itself.
   const gap = Math.max(a.min / b.max, b.min / a.max);
   if ([a, b].some((spread) => isNoisy(spread) && gap <= spread.max / spread.min)) return undefined;

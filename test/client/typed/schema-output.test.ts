@@ -97,6 +97,39 @@ describe('a record with a schema', () => {
     expect(await stored(codecs.json(schema), value)).toBe(JSON.stringify(value));
   });
 
+  it.each<[string, z.ZodType, unknown, string]>([
+    [
+      'a transform',
+      z.object({ a: z.int().transform((a) => a * 2) }),
+      { a: 1, secret: 2 },
+      '{"a":1}',
+    ],
+    [
+      'a bigint',
+      z.array(z.object({ a: z.coerce.bigint() })),
+      [{ a: '1', secret: 2 }],
+      '[{"a":"1"}]',
+    ],
+    [
+      'a step that modifies the input',
+      z.preprocess(
+        (input: object) => Reflect.deleteProperty(input, 'secret') && input,
+        z.object({ a: z.int() }),
+      ),
+      { a: 1, secret: 2 },
+      '{"a":1}',
+    ],
+  ])('has no undeclared field despite %s', async (_, schema, value, text) => {
+    expect(await stored(codecs.json(schema), value)).toBe(text);
+  });
+
+  it('keeps a field that a transform renames, and a date that catch would replace', async () => {
+    const renaming = z.object({ a: z.int().optional() }).transform(({ a }) => ({ b: a }));
+    expect(await stored(codecs.json(renaming), { a: 1 })).toBe('{"a":1}');
+    const catching = z.object({ at: z.date().catch(new Date(0)) });
+    expect(await stored(codecs.json(catching), { at: new Date(5_000) })).toContain('00:00:05');
+  });
+
   it('stores the defaults of a validator that modifies its argument', async () => {
     const validate = (value: unknown) => ({ value: Object.assign(value as object, { a: 1 }) });
     const codec = codecs.json({ '~standard': { version: 1, validate } });
@@ -123,6 +156,7 @@ describe('a record with a schema', () => {
 
   it.each<[unknown, z.ZodType, string]>([
     [{ b: 2, a: 1 }, z.object({ a: z.int(), b: z.int() }), '{"b":2,"a":1}'],
+    [{ b: 2 }, z.object({ a: z.int().default(1), b: z.int() }), '{"b":2,"a":1}'],
     ['ANN', z.string().toLowerCase(), 'ann'],
     [7, z.coerce.string(), '7'],
   ])('has the key %j stored so that equal keys share a partition', async (key, schema, text) => {

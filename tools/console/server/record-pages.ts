@@ -111,7 +111,7 @@ export function createRecordPageReader(clock: Clock): ReadRecords {
       );
     } catch (caught) {
       if (!timeout.signal.aborted) throw caught;
-      const text = `reading ${topic}/${partition} timed out after ${timeoutMs / 1000} s; the partition may have no leader, or its broker may be unreachable`;
+      const text = `reading ${topic}/${partition} timed out after ${timeoutMs / 1000} s; the partition may have no leader, or its broker may be unreachable${query.search ? ', or this node may be busy with other searches' : ''}`;
       throw new HighwaterError('DEADLINE_EXCEEDED', text, { cause: caught });
     } finally {
       timer.cancel();
@@ -156,6 +156,7 @@ interface PageContext {
 
 /** The matches in a range of offsets, oldest first. */
 interface Window {
+  readonly kind: 'read';
   readonly matches: RecordView[];
   oldestMs: number | undefined;
 }
@@ -212,9 +213,9 @@ class PageRead {
     while (next > start && found.length < count && !(next < end && this.#isSpent)) {
       const [from, costBefore] = [Math.max(start, next - size), this.#cost];
       const window = await this.#readWindow(from, next);
-      if (window === undefined && next < end) break;
-      if (window === undefined) {
-        size = Math.ceil((next - from) / windowGrowth);
+      if (window.kind === 'too-large' && next < end) break;
+      if (window.kind === 'too-large') {
+        size = Math.ceil(Math.min(window.examined, next - from) / 2);
         [this.#cost, this.#deadlineMs] = [0, Infinity];
         continue;
       }
@@ -234,9 +235,12 @@ class PageRead {
     return { records, next: String(next), oldestMs, isTruncated: next > start };
   }
 
-  /** Returns undefined, and counts no record as examined, if the budget ends first. */
-  async #readWindow(from: number, to: number): Promise<Window | undefined> {
-    const window: Window = { matches: [], oldestMs: undefined };
+  /** If the budget ends first, it says how many records it got through, and does not count them. */
+  async #readWindow(
+    from: number,
+    to: number,
+  ): Promise<Window | { readonly kind: 'too-large'; readonly examined: number }> {
+    const window: Window = { kind: 'read', matches: [], oldestMs: undefined };
     const before = { ...this.#scanned };
     const isComplete = await this.#scan(
       { offset: BigInt(from) },
@@ -250,8 +254,10 @@ class PageRead {
         return true;
       },
     );
-    if (!isComplete) Object.assign(this.#scanned, before);
-    return isComplete ? window : undefined;
+    if (isComplete) return window;
+    const examined = this.#scanned.scannedRecords - before.scannedRecords;
+    Object.assign(this.#scanned, before);
+    return { kind: 'too-large', examined };
   }
 
   async #logRange(): Promise<readonly [start: number, end: number]> {

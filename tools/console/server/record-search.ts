@@ -9,6 +9,7 @@ import { invalidField, type RequestFields } from './request-fields.ts';
 export const maxDecodedHeaders = 1_000;
 const maxKeyLength = 1_000;
 const maxTextLength = 200;
+const maxNumberLength = 32;
 /** Each record and header counts as this many extra bytes, because empty ones take time too. */
 const itemOverheadBytes = 64;
 /** A record that its key rules out has only been fetched, which costs about this share of a search. */
@@ -110,8 +111,7 @@ function compareBytes({ operator, json, bytes }: Test, found: Buffer | null): bo
   if (operator === '=' || operator === '!=') return isEqual === (operator === '=');
   if (found === null) return false;
   if (typeof json !== 'number') return isOrdered(operator, found.compare(bytes));
-  const text = found.length > 32 ? '' : found.toString().trim();
-  return text !== '' && isOrdered(operator, Number(text) - json);
+  return isOrdered(operator, toNumber(found.toString('utf8', 0, maxNumberLength + 1)) - json);
 }
 
 /** A record that lacks the field passes no test, not even `!=`. */
@@ -119,23 +119,26 @@ function passesOnJson(test: Test, document: unknown, source: Buffer): boolean {
   const { subject, operator, text, json } = test;
   const found = (subject.kind === 'field' ? subject.path : []).reduce(fieldOf, document);
   if (found === undefined) return false;
+  // Parsing rounds a 64-bit ID, so its digits must appear in the record too.
+  const mayBeNumber = !/^-?\d{16,}$/.test(text) || source.includes(test.bytes);
+  const equals = (item: unknown): boolean => item === text || (item === json && mayBeNumber);
   if (operator === 'contains')
     return Array.isArray(found)
-      ? found.some((item) => equals(test, item, source))
+      ? found.some(equals)
       : typeof found === 'string' && found.includes(text);
-  if (operator === '=' || operator === '!=')
-    return equals(test, found, source) === (operator === '=');
-  if (typeof found === 'number')
-    return typeof json === 'number' && isOrdered(operator, found - json);
+  if (operator === '=' || operator === '!=') return equals(found) === (operator === '=');
+  if (typeof json === 'number') return isOrdered(operator, toNumber(found) - json);
   return (
     typeof found === 'string' && isOrdered(operator, Number(found > text) - Number(found < text))
   );
 }
 
-function equals({ text, json, bytes }: Test, found: unknown, source: Buffer): boolean {
-  if (found === text) return true;
-  // Parsing rounds a 64-bit ID, so its digits must appear in the record too.
-  return found === json && (!/^-?\d{16,}$/.test(text) || source.includes(bytes));
+/** Prices and IDs are often stored as text. */
+function toNumber(value: unknown): number {
+  if (typeof value === 'number') return value;
+  const isNumeric =
+    typeof value === 'string' && value.length <= maxNumberLength && value.trim() !== '';
+  return isNumeric ? Number(value) : Number.NaN;
 }
 
 function isOrdered(operator: Operator, difference: number): boolean {

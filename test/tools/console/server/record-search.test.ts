@@ -59,6 +59,7 @@ describe('a search of the console', () => {
         'value.status > q': [1],
         'value.total = "7"': [],
         'value[0].total = 7': [4],
+        'value[0].total > 6.5': [4],
         'value.tags contains new': [0],
         'value["a b"].c = null': [1],
         'value.id = 9007199254740993': [0],

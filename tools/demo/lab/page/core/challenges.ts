@@ -50,6 +50,7 @@ const readYourWrite: Challenge = {
   hints: [
     'Select the consumer to choose its replica and its consistency, and to read the log.',
     'A follower that is cut off from the leader still answers consumers.',
+    'At `session`, the read waits until that follower has the record. So heal its link.',
   ],
   steps: [
     'Select [Node 1]. Set [Act on] to [its link to node 3]. Press [Cut].',

@@ -109,7 +109,7 @@ const staleReads: Chapter = {
   title: 'Reading from a follower',
   introduction: [
     'A consumer can read from a follower, which may be nearer or less busy than the leader. This one reads from node 3, whose link to the leader is slow.',
-    'Ann writes record B at `acks=all`, and it is acknowledged. She then reloads her page, which reads the log at the *consistency* `any`: whatever that replica has.',
+    'Ann writes record B at `acks=all`, and it is acknowledged. She then reloads her page, which reads the log at the *consistency* `any`: the replica answers at once, without asking the leader.',
   ],
   script: script(
     [
@@ -197,9 +197,9 @@ const minIsr: Chapter = {
     return {
       answer: refusals > 0 ? 1 : 0,
       explanation: [
-        `The leader refused B ${plural(refusals, 'time')}, and the producer kept trying. After ${formatDuration(run.delayMs(2, 'acknowledged'))}, node 2 was back in the ISR, and B was acknowledged with two copies.`,
+        `The leader refused B ${plural(refusals, 'time')}, and the producer kept trying. Then node 2 was back in the ISR, and after ${formatDuration(run.delayMs(2, 'acknowledged'))} B was acknowledged with two copies.`,
         'The cluster would rather be unavailable than make a promise that one broken disk could break.',
-        'While it was away, node 2 was *eligible*: out of the ISR, but still allowed to become leader. The high watermark stands still below the min ISR, so node 2 could not miss a record that counts as safe. Node 3 left earlier, and could have.',
+        'While it was away, node 2 was *eligible*: out of the ISR, but still allowed to become leader. While the ISR is too small, the high watermark does not move, so node 2 still had everything up to it.',
       ],
     };
   },
@@ -305,7 +305,7 @@ const lostDisks: Chapter = {
     return {
       answer: lost === 0 && (election?.atMs ?? 0) > 4_200 ? 1 : 0,
       explanation: [
-        `Nodes 1 and 2 told the controllers that they might have lost records, so neither was allowed to lead while a replica with a better log could still return. Node ${election?.leader} was elected after ${formatDuration((election?.atMs ?? Number.NaN) - 1_000)}, and both copied ${plural(acknowledged - lost, 'record')} from it.`,
+        `As nodes 1 and 2 started, the controllers fenced their old processes, and learned that their disks were new. From then on neither was eligible, because a replica with a better log could still return. Node ${election?.leader} was elected after ${formatDuration((election?.atMs ?? Number.NaN) - 1_000)}, and both copied ${plural(acknowledged - lost, 'record')} from it.`,
         'A record survives while one replica has it. Had node 3 never returned, the partition would have waited for a person to accept the loss.',
       ],
     };
