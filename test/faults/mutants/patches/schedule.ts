@@ -12,9 +12,9 @@ export const scheduleMutants: readonly Mutant[] = [
     patches: [
       {
         file: writer,
-        find: 'const jobs = occurrences.map((timeMs) => this.#jobAt(timeMs));',
+        find: 'const jobs = await Promise.all(occurrences.map((timeMs) => this.#jobAt(timeMs)));',
         replace:
-          'const jobs = []; for (const timeMs of occurrences) await this.#producer.send(this.#jobAt(timeMs));',
+          'const jobs = []; for (const timeMs of occurrences) await this.#producer.send(await this.#jobAt(timeMs));',
       },
     ],
   },
