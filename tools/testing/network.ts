@@ -9,6 +9,7 @@ import {
   type ByteSize,
   type Duration,
   parseQuantity,
+  type TemporalDuration,
   temporalMs,
   units,
 } from '../../proto/model/settings/units.ts';
@@ -325,7 +326,11 @@ function parseMsPerByte(bandwidth: Bandwidth): number {
   return 1_000 / bytesPerSecond;
 }
 
-function parseAmount(label: string, value: Duration | string, unit: BaseUnit = 'ms'): number {
+function parseAmount(
+  label: string,
+  value: number | string | TemporalDuration,
+  unit: BaseUnit = 'ms',
+): number {
   const amount =
     typeof value === 'string' ? parseQuantity(value, unit) : (temporalMs(value) ?? value);
   if (typeof amount === 'number' && Number.isFinite(amount) && amount >= 0) return amount;

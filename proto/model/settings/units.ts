@@ -15,6 +15,8 @@ export interface TemporalDuration {
   readonly months: number;
   /** Returns the length in one unit. */
   total(options: { unit: 'milliseconds'; relativeTo: string }): number;
+  /** Returns it in ISO 8601, for error messages. */
+  toString(): string;
 }
 
 /** Milliseconds since the Unix epoch, a `Date`, a `Temporal.Instant` or a `Temporal.ZonedDateTime`. */

@@ -36,7 +36,13 @@ it.each([
   ],
   ['bulk-insert.ts', ['1999 rows', 'dead: {"id":700,"item":""}']],
   ['first-queue.ts', ['sent to ann@example.com']],
-  ['retries.ts', ['handled: 1, retries: 2, dead letters: 1']],
+  [
+    'retries.ts',
+    [
+      expect.stringContaining('"code":"HIGHWATER_DEAD_LETTER"'),
+      'handled: 1, retries: 2, dead letters: 1',
+    ],
+  ],
   ['integrations/fastify.ts', ['count -1: 400', 'count 2: 202', 'billed ann for 2 pen']],
   [
     'integrations/protobuf-and-avro.ts',

@@ -11,7 +11,7 @@ interface Match {
 }
 
 export class NewestMatches {
-  #found: Match[] = [];
+  readonly #found: Match[] = [];
   #limit = 0;
   /** By partition, the time of the oldest record that was examined. */
   readonly #reachedMs = new Map<number, number>();

@@ -200,7 +200,9 @@ export class LabCluster {
   }
 
   async #alterTopic(config: TopicConfig): Promise<void> {
-    const changes = formatList(Object.entries(config).map(([name, value]) => `${name}=${value}`));
+    const changes = formatList(
+      Object.entries(config).map(([name, value]) => `${name}=${String(value)}`),
+    );
     for (let attempt = 0; ; attempt++) {
       try {
         await this.#clients?.operator.admin.alterTopic(target.topic, config);
