@@ -124,7 +124,7 @@ describe('highwater dev', () => {
   });
 });
 
-const built = new URL('../../../dist/tools/testing/layout.js', import.meta.url).href;
+const built = new URL('../../../dist/tools/testing/saved-layout.js', import.meta.url).href;
 const firstStart = `import { devLayout } from '${built}'; await devLayout(process.cwd(), { count: 1 });`;
 
 describe('highwater dev data directory', () => {
